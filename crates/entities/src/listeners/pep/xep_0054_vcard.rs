@@ -11,7 +11,9 @@ use crate::pubsub::model::item;
 use crate::state::ListenerEffects;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
-use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
+use crate::user::{
+    HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, RequestOrigin, and_then, query_then,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -159,17 +161,29 @@ fn photo(account: &PepView<'_>, request: &IqRequest<'_>, query_result: &[QueryRe
 /// clients cannot see.
 pub(super) fn handle_set(_: &mut PepView<'_>, _: &IqRequest<'_>) -> HandlerResult {
     let next = |_: &mut PepView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-        let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-            store(account, request, xep_0292_vcard4::read_last(query_result).as_ref())
-        };
+        let was_public = parse_vcard(query_result.get(1)).is_some() && !is_replaced(query_result.get(2));
+        let next =
+            move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+                let before = xep_0292_vcard4::read_last(query_result);
+                // An operator writes back the whole card to change a name or a picture. If it came from the vCard4, the
+                // access model of that node must still decide who reads it.
+                let is_public =
+                    was_public || before.is_none() || !matches!(request.origin, RequestOrigin::Operator);
+                store(account, request, before.as_ref(), is_public)
+            };
         let queries = xep_0292_vcard4::query_last(pep::parse_node(query_result.first()).as_ref());
         query_then(queries, next)
     };
-    query_then(vec![pep::query(NODE)], next)
+    query_then([pep::query(NODE)].into_iter().chain(queries()).collect(), next)
 }
 
-/// Stores the card. `before` is the last vCard4.
-fn store(account: &mut PepView<'_>, request: &IqRequest<'_>, before: Option<&Element>) -> HandlerResult {
+/// Stores the card. `before` is the last vCard4. Unless `is_public`, only those who may read the vCard4 get the card.
+fn store(
+    account: &mut PepView<'_>,
+    request: &IqRequest<'_>,
+    before: Option<&Element>,
+    is_public: bool,
+) -> HandlerResult {
     let card = &request.payload;
     // A picture at another address stays in the card.
     let is_link = |photo: &ElementRef<'_>| {
@@ -187,7 +201,9 @@ fn store(account: &mut PepView<'_>, request: &IqRequest<'_>, before: Option<&Ele
     let publication_of_card = xep_0292_vcard4::publication(&others, before);
     let record = move |account: &mut PepView<'_>, _: &IqRequest<'_>, _: &str| {
         account.out.put(VCARDS, VCARD_RECORD, stored::encode(&VCardRecord { v: 1, xml }));
-        account.out.delete(VCARDS, REPLACED_RECORD);
+        if is_public {
+            account.out.delete(VCARDS, REPLACED_RECORD);
+        }
         Ok(HandlerResponse::Empty)
     };
     let store = move |_: &mut PepView<'_>, _: &IqRequest<'_>, _: &str| {

@@ -109,6 +109,24 @@ fn name_and_picture_show_in_old_and_new_clients() {
 }
 
 #[test]
+fn profile_change_keeps_a_private_card_private() {
+    let api = start();
+    let card = "<vcard xmlns='urn:ietf:params:xml:ns:vcard-4.0'><note><text>secret</text></note></vcard>";
+    let publish = format!("<publish node='urn:xmpp:vcard4'><item id='current'>{card}</item></publish>");
+    let publish = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{publish}</pubsub>");
+    let mut juliet = api.online(JULIET);
+    assert!(send_iq(&mut juliet, JULIET, "set", &publish).contains("type='result'"));
+    api.call("profile.change", json!({ "jid": JULIET, "name": "Jule", "picture": "iVBORw0KGgo=" }));
+    let own = send_iq(&mut juliet, JULIET, "get", "<vCard xmlns='vcard-temp'/>");
+    assert!(own.contains("<DESC>secret</DESC>") && own.contains("<FN>Jule</FN>"), "{own}");
+    let mut romeo = api.online(ROMEO);
+    let public = send_iq(&mut romeo, JULIET, "get", "<vCard xmlns='vcard-temp'/>");
+    assert!(public.contains("<PHOTO>") && !public.contains("secret"), "{public}");
+    drop((juliet, romeo));
+    api.stop();
+}
+
+#[test]
 fn account_lists_its_rooms_and_groups() {
     let api = start();
     api.call("room.create", json!({ "room": ROOM, "owner": JULIET }));
