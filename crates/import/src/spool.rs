@@ -14,6 +14,7 @@ use stentor_transfer::{TransferOwner, TransferRecord, TransferRecordKind};
 pub(crate) mod rank {
     pub(crate) const LAST_LOGOUT: u8 = 0;
     pub(crate) const NODES: u8 = 7;
+    pub(crate) const CARD_IS_REPLACED: u8 = 9;
     pub(crate) const MESSAGES: u8 = 10;
     pub(crate) const LAST: u8 = 15;
     pub(crate) const FILES: u8 = 16;
@@ -75,7 +76,7 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
         TransferRecord::Subscription { node, jid, .. } => (rank::NODES, node, 2, Some(jid.clone())),
         TransferRecord::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
         TransferRecord::Card(_) => (8, "", 0, single),
-        TransferRecord::CardIsReplaced => (9, "", 0, single),
+        TransferRecord::CardIsReplaced => (rank::CARD_IS_REPLACED, "", 0, single),
         TransferRecord::Message(_) => (rank::MESSAGES, "", 0, None),
         TransferRecord::Subject { .. } => (11, "", 0, single),
         TransferRecord::Disabled { .. } => (13, "", 0, single),
@@ -279,6 +280,12 @@ impl ImportSpool {
         let after = owner.map(owner_key).unwrap_or_default();
         let next = self.database.prepare_cached(sql)?.query_row([after], |row| row.get(0));
         Ok(next.optional()?.map(|key: String| parse_owner_key(&key)))
+    }
+
+    /// True if a vCard4 has replaced the owner's vCard, which may then have data that the owner has deleted or hidden.
+    pub(crate) fn is_card_replaced(&self, owner: &TransferOwner) -> Result<bool> {
+        let rows = self.rows(owner, &(rank::CARD_IS_REPLACED..=rank::CARD_IS_REPLACED))?;
+        Ok(!rows.is_empty())
     }
 
     /// Calls `take` with those records of an owner that have these ranks, in order.

@@ -146,6 +146,7 @@ impl ExportTarget {
     ) -> Result<AccountSummary> {
         let mut account = AccountSummary::default();
         report.count_owner(owner);
+        let is_card_replaced = spool.is_card_replaced(owner)?;
         spool.for_each_piece(owner, 0..=rank::FILES, |record| {
             let mut note = |kind, is_loaded| match is_loaded {
                 true => report.count(kind, 1),
@@ -156,6 +157,10 @@ impl ExportTarget {
             match record {
                 TransferRecord::Credentials(mut credentials) => account.keys = credentials.keys.remove(HASH),
                 TransferRecord::Disabled { .. } => account.is_disabled = true,
+                TransferRecord::Card(_) if is_card_replaced => report.record_omitted(
+                    owner,
+                    "outdated vCards: a vCard4 has replaced them, and the other server would publish them",
+                ),
                 TransferRecord::CardIsReplaced => {}
                 TransferRecord::Contact(contact) => {
                     account.has_contacts = true;

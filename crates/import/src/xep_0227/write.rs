@@ -122,7 +122,10 @@ impl<'a> PieWriter<'a> {
             }
             record => matches!(record, TransferRecord::Item(_)).then(|| piece_xml(record)),
         })?;
+        // Another server would show a replaced card to everybody, as the current one.
+        let omits_card = target.is_some() && spool.is_card_replaced(owner)?;
         pass(rank::NODES + 1..=rank::MESSAGES, &|record| match record {
+            TransferRecord::Card(_) if omits_card => None,
             TransferRecord::Message(_) if target == Some(ExportTarget::Prosody) => None,
             TransferRecord::Message(message) => {
                 message.is_waiting.then(|| waiting(message, jid, owner.domain()))

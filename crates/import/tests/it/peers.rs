@@ -20,7 +20,10 @@ fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationRe
         (account("a"), message),
         (account("a"), json!({ "blocked": ["c@h"] })),
         (account("a"), json!({ "request": { "jid": "d@h", "xml": "<presence type='subscribe'/>" } })),
+        (account("a"), json!({ "card": "<vCard xmlns='vcard-temp'><FN>current</FN></vCard>" })),
         (account("b"), password),
+        (account("b"), json!({ "card": "<vCard xmlns='vcard-temp'><FN>outdated</FN></vCard>" })),
+        (account("b"), json!("card_is_replaced")),
         (account("b"), json!({ "disabled": {} })),
         (TransferOwner::Room("r@rooms.h".into()), json!({ "occupant_key": "k" })),
     ] {
@@ -49,7 +52,7 @@ fn prosody_gets_a_file_for_each_account() {
         assert_eq!(files["a@h.xml"].matches(part).count(), 1, "{part}: {files:?}");
     }
     assert!(files["b@h.xml"].contains("<stored-key>AAAAAAAA"), "no password fits a disabled account");
-    assert_eq!(left_out(&report), ["blocked addresses", "rooms", "waiting messages"]);
+    assert_eq!(left_out(&report), ["blocked addresses", "outdated vCards", "rooms", "waiting messages"]);
     assert_eq!(Vec::from_iter(report.changed.values().flat_map(|finding| &finding.names)), ["b@h"]);
 }
 
@@ -61,12 +64,14 @@ fn ejabberd_gets_only_users_with_one_key() {
         ("<stored-key>VTBGVFRBPT0=<", 1),
         ("<message from='a@h'", 1),
         ("value='c@h'", 1),
+        ("<FN>current<", 1),
+        ("<FN>outdated<", 0),
         ("<stentor:", 0),
         ("<archive", 0),
     ];
     for (part, count) in parts {
         assert_eq!(files["export.xml"].matches(part).count(), count, "{part}: {files:?}");
     }
-    assert_eq!(left_out(&report), ["archived messages", "rooms"]);
+    assert_eq!(left_out(&report), ["archived messages", "outdated vCards", "rooms"]);
     assert_eq!((report.counts["accounts"], report.counts["passwords"]), (2, 1));
 }
