@@ -69,7 +69,9 @@ pub(crate) enum AccountFact<'a> {
     /// A deletion from the archive is about to queue for the account's lock.
     Deleting,
     /// The person has deleted this entry from the archive.
-    Deleted(LogId, &'a LogEntry),
+    Deleted(&'a LogEntry),
+    /// The message of this entry must not reach a client any more. The person or an operator has deleted it.
+    Erased(LogId),
     /// The inbox has stored a message, and has delivered it where possible.
     Stored(LogId, &'a LogEntry),
     /// A stanza was handed to clients, and is not stored.

@@ -83,7 +83,7 @@ impl AccountListener for ConversationListener {
             AccountFact::Blocked(request) => view.recount_blocked_rooms(&request.payload),
             // A reply or a marker has to be counted before the entries that prove it are gone.
             AccountFact::Deleting => view.refresh_now(None),
-            AccountFact::Deleted(_, entry) => {
+            AccountFact::Deleted(entry) => {
                 if let Some(chat) = view.chat_of(entry) {
                     view.record_deletion(chat);
                 }

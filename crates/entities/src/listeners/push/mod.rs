@@ -72,7 +72,7 @@ impl AccountListener for PushListener {
                 add_stanza_id(&mut message, account.jid(), &account.ids().encode(id));
                 account.wake_for(entry.at, &message);
             }
-            AccountFact::Deleted(id, _) => {
+            AccountFact::Erased(id) => {
                 let id = account.ids().encode(id);
                 account.remove_queued_text(&id);
                 account.forget_deleted(&id);

@@ -83,7 +83,7 @@ impl User {
             EntityCommand::Expire => return self.expire(now, request_id, effects),
             EntityCommand::RemoveArchived(_) if self.account.is_none() => CommandReply::NotFound,
             EntityCommand::RemoveArchived(ids) => {
-                self.remove_archived(&ids, effects);
+                self.remove_archived(now, &ids, effects);
                 CommandReply::Done
             }
         };

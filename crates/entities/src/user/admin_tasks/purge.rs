@@ -63,13 +63,15 @@ impl User {
         if command.is_dry {
             return purge_result;
         }
-        for id in open.intersection(&undelivered).chain(&kept).copied() {
-            self.inbox.forget(id);
-            effects.remove(id);
-        }
-        if purge_result.waiting > 0 {
+        let waiting = open.iter().filter(|id| self.inbox.waiting.contains_key(*id));
+        let erased: BTreeSet<LogId> = waiting.chain(&kept).copied().collect();
+        self.erase_entries(now, &erased, effects);
+        if !erased.is_empty() {
+            // Streams also hold messages that have no log entry.
             self.withdraw_unacknowledged(
-                |_, stanza, _| stanza.kind() == StanzaKind::Message && is_from(stanza, sender),
+                |_, stanza, entry| {
+                    entry.is_none() && stanza.kind() == StanzaKind::Message && is_from(stanza, sender)
+                },
                 effects,
             );
         }

@@ -6,7 +6,6 @@
 
 use crate::Hosts;
 use crate::archive::aliases;
-use crate::delivery::SettledEntry;
 use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use crate::protocol::InternalElement;
 use crate::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
@@ -361,25 +360,17 @@ impl User {
         let range = DeletedRange { first: before.first.min(first.0), last: before.last.max(last.0) };
         effects.put(STATE, DELETED_RECORD, stored::encode(&range));
         self.deleted = Some(Box::new(range));
-        self.withdraw_unacknowledged(|_, _, id| id.is_some_and(|id| entries.contains_key(&id)), effects);
-        // An entry that is settled only in memory still proves which stanzas of a stream were handled.
-        self.write_settled(now, effects);
+        let ids: BTreeSet<LogId> = entries.keys().copied().collect();
         for (id, mut entry) in entries {
-            self.emit(now, AccountFact::Deleted(id, &entry), effects);
+            self.emit(now, AccountFact::Deleted(&entry), effects);
             if let Some(alias) = entry.alias.as_deref() {
                 aliases::delete_alias(alias, effects);
             }
             if self.delivery.unarchive(id) {
                 entry.is_archived = false;
                 effects.write(StoreWrite::Amend { id, value: Some(entry.to_bytes()) });
-            } else if self.inbox.waiting.contains_key(&id) {
-                self.mark_delivered(id);
-                let removed = self.inbox.remove_delivered(&[id]).into_iter();
-                self.settled.extend(removed.map(|settled| SettledEntry { is_archived: false, ..settled }));
-            } else {
-                effects.remove(id);
             }
         }
-        self.write_settled(now, effects);
+        self.erase_entries(now, &ids, effects);
     }
 }

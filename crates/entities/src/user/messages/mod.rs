@@ -6,6 +6,7 @@ mod deletion;
 mod delivery;
 mod drop_notices;
 mod durable;
+mod erasure;
 mod inbox;
 mod overflow;
 mod rfc_6121_delivery;

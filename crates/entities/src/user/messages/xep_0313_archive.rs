@@ -19,6 +19,7 @@ use crate::user::sessions::StanzaSource;
 use crate::user::timer::UserTimer;
 use crate::user::{User, UserContinuation};
 use crate::{ArchiveRetention, HostProfile, stored};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, RequestId};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
@@ -205,7 +206,8 @@ impl User {
         }
     }
 
-    /// Removes old entries, except those that are not delivered yet.
+    /// Removes old entries, except those for which a recipient or any client still waits. Unlike a deletion,
+    /// retention takes no message away from a sleeping client. A later run removes the entry.
     pub(crate) fn remove_expired(&mut self, query_result: &[QueryResult], effects: &mut Effects) {
         let mut expiry = std::mem::take(&mut self.expiry);
         expiry.remove(
@@ -218,11 +220,11 @@ impl User {
         self.expiry = expiry;
     }
 
-    /// Removes entries on an operator's command.
-    pub(crate) fn remove_archived(&self, ids: &[LogId], effects: &mut Effects) {
-        for id in ids.iter().filter(|id| !self.is_in_flight(**id)) {
-            effects.remove(*id);
-        }
+    /// Removes entries on an operator's command, except the messages that no client has received.
+    pub(crate) fn remove_archived(&mut self, now: Now, ids: &[LogId], effects: &mut Effects) {
+        let is_delivered = |id: &LogId| self.inbox.is_held(*id).is_none() && !self.delivery.is_unsettled(*id);
+        let delivered: BTreeSet<LogId> = ids.iter().copied().filter(is_delivered).collect();
+        self.erase_entries(now, &delivered, effects);
     }
 
     fn is_in_flight(&self, id: LogId) -> bool {

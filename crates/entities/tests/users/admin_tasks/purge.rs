@@ -77,6 +77,25 @@ fn resumed_stream_delivers_no_purged_spam() {
 }
 
 #[test]
+fn sleeping_client_gets_no_purged_spam_that_another_client_has() {
+    const SLEEPING: &str = "bob@b.example/sleeping";
+    for mut scenario in [Scenario::archiving(), Scenario::new()] {
+        scenario.come_online(&[BOB, SLEEPING, SPAMMER]);
+        scenario.enables_sm(SLEEPING, true);
+        scenario.loses_connection(SLEEPING);
+        writes(&mut scenario, SPAMMER, "bob@b.example", "before");
+        scenario.advance_time(5);
+        let since = scenario.now.unix;
+        writes(&mut scenario, SPAMMER, "bob@b.example", "pills");
+        purges(&mut scenario, BOB, SPAMMER, since, false);
+        scenario.clear();
+        scenario.resumes(SLEEPING, 0);
+        let got = scenario.take(SLEEPING).concat();
+        assert!(got.contains("text of before") && !got.contains("pills"), "{got}");
+    }
+}
+
+#[test]
 fn spam_for_other_servers_is_not_sent() {
     let mut scenario = Scenario::federated(&[SPAMMER]);
     writes(&mut scenario, SPAMMER, "victim@far.example", "spam");

@@ -4,6 +4,8 @@ use crate::scenario::{Scenario, key};
 use std::collections::BTreeMap;
 use stentor_engine::{Collection, EntityCommand, EntityEvent};
 use stentor_entities::DomainState;
+use stentor_entities::admin_tasks::AdminCommand;
+use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::DisableAccount;
 use stentor_entities::protocol::archive::{DeleteArchived, DeletionTarget};
@@ -160,6 +162,17 @@ fn deletes(scenario: &mut Scenario, target: DeletionTarget) {
     scenario.command("alice@a.example", EntityCommand::Request(DeleteArchived { target }.to_iq()));
 }
 
+/// The texts of the notifications that the service gets and accepts within a quarter of an hour.
+fn retried_texts(scenario: &mut Scenario) -> Vec<Option<String>> {
+    let mut texts = Vec::new();
+    for _ in 0..95 {
+        scenario.advance_time(10);
+        let accepted = responds_to_calls(scenario, PushVerdict::Accepted);
+        texts.extend(accepted.into_iter().map(|notification| notification.last_message_body));
+    }
+    texts
+}
+
 #[test]
 fn retry_has_no_text_of_a_deleted_message() {
     let mut scenario = new_scenario(true);
@@ -167,13 +180,18 @@ fn retry_has_no_text_of_a_deleted_message() {
     let postponed = responds_to_calls(&mut scenario, PushVerdict::Later(600_000)).remove(0);
     writes(&mut scenario, "2");
     deletes(&mut scenario, DeletionTarget::Message(postponed.id.unwrap()));
-    let mut texts = Vec::new();
-    for _ in 0..95 {
-        scenario.advance_time(10);
-        let accepted = responds_to_calls(&mut scenario, PushVerdict::Accepted);
-        texts.extend(accepted.into_iter().map(|notification| notification.last_message_body));
-    }
-    assert_eq!(texts, [None, Some("2".to_owned())]);
+    assert_eq!(retried_texts(&mut scenario), [None, Some("2".to_owned())]);
+}
+
+#[test]
+fn retry_has_no_text_of_purged_spam() {
+    let mut scenario = new_scenario(true);
+    writes(&mut scenario, "1");
+    responds_to_calls(&mut scenario, PushVerdict::Later(0));
+    let sender = "bob@b.example".to_owned();
+    let purge = PurgeCommand { sender, since: 0, before: None, retractions: 0, is_dry: false };
+    scenario.admin_command::<PurgeResult>("alice@a.example", AdminCommand::Purge(purge));
+    assert_eq!(retried_texts(&mut scenario), [None]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A person deletes one chat or one message from their own archive.
 
 use crate::Scenario;
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 
@@ -119,6 +119,30 @@ fn deleted_messages_are_not_delivered_later() {
         }
         assert_eq!(texts(&scenario.take(ALICE)), ["c1"], "{is_resumed}");
     }
+}
+
+/// Sends the command of `archive.delete` for all of Alice's log.
+fn operator_deletes_archive(scenario: &mut Scenario) {
+    let results = scenario.read("alice@a.example", &[StoreQuery::LogAfter { after: LogId(0), limit: 100 }]);
+    let [QueryResult::Log(rows)] = &results[..] else { panic!("the log cannot be read") };
+    let ids = rows.iter().map(|row| row.id).collect();
+    scenario.command("alice@a.example", EntityCommand::RemoveArchived(ids));
+}
+
+#[test]
+fn deleted_archive_keeps_only_messages_that_no_client_has() {
+    let mut scenario = new_scenario();
+    scenario.come_online(&[LAPTOP]);
+    scenario.enables_sm(ALICE, true);
+    scenario.loses_connection(ALICE);
+    writes(&mut scenario, BOB, "delivered", "");
+    assert_eq!(texts(&requests(&mut scenario, LAPTOP, ARCHIVE)), ["delivered"]);
+    scenario.closes(LAPTOP);
+    writes(&mut scenario, BOB, "waiting", "");
+    operator_deletes_archive(&mut scenario);
+    assert_eq!(texts(&scenario.log("alice@a.example")), ["waiting"]);
+    scenario.resumes(ALICE, 0);
+    assert_eq!(texts(&scenario.take(ALICE)), ["waiting"]);
 }
 
 #[test]
