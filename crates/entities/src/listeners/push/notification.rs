@@ -13,6 +13,9 @@ const ID_CHARS_MAX: usize = 64;
 const CALL_ID_CHARS_MAX: usize = 256;
 /// Milliseconds for which a call rings. After that, the caller has given up, and the call counts as a message.
 const RING_TIME: u64 = 30_000;
+/// Milliseconds for which a queued notification keeps the text of a room's message. The account does not learn of each
+/// removal from a room, such as a cleared history or a ban, so it cannot tell whether a later request may show the text.
+const ROOM_TEXT_LIFETIME: u64 = 10_000;
 
 /// The notification of one stanza.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,6 +31,9 @@ pub(super) struct Notification {
     /// The text is not stored, since the message may be retracted or may be kept nowhere.
     #[serde(skip)]
     pub text: Option<String>,
+    /// From this time on, the text is no longer sent. In milliseconds since 1970 UTC.
+    #[serde(skip)]
+    text_expires_at: Option<u64>,
     #[serde(skip)]
     call: Option<IncomingCall>,
     /// The service has asked not to send it again before this time, in milliseconds since 1970 UTC.
@@ -95,6 +101,13 @@ impl Notification {
         self.call.as_ref().filter(|call| at < call.rings_until)
     }
 
+    /// Removes the text if it is too old to be sent.
+    pub(super) fn remove_expired_text(&mut self, at: u64) {
+        if self.text_expires_at.is_some_and(|expires_at| expires_at <= at) {
+            self.text = None;
+        }
+    }
+
     /// Removes the sender and the text, for an app that is only woken.
     pub(super) fn remove_content(&mut self) {
         self.sender = None;
@@ -153,6 +166,7 @@ impl WakeTrigger {
             sender: sender.map(str::to_owned),
             is_groupchat,
             text: None,
+            text_expires_at: None,
             call: None,
             not_before: 0,
             postponements: 0,
@@ -166,6 +180,9 @@ impl WakeTrigger {
         notification.text = self.stanza().and_then(readable_text);
         if let Some(text) = &mut notification.text {
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+        }
+        if notification.is_groupchat {
+            notification.text_expires_at = Some(at + ROOM_TEXT_LIFETIME);
         }
         if let Self::Received(NotificationKind::Call, stanza) = self {
             notification.call = IncomingCall::parse(at, stanza);

@@ -44,6 +44,7 @@ impl PushRegistration {
         if let Some(notification) = self.waiting.iter_mut().find(|notification| notification.not_before <= at)
         {
             notification.request = request;
+            notification.remove_expired_text(at);
         }
         self.in_flight = Some(InFlightPush { request, timeout_at: at + REQUEST_TIMEOUT, title: None });
         Ok(())

@@ -262,6 +262,19 @@ fn message_of_a_subscribed_room_is_shown() {
 }
 
 #[test]
+fn retry_has_no_text_of_a_room() {
+    let mut scenario = new_scenario(true);
+    scenario.sends(BOB, &subscribe("nick='bob'"));
+    scenario.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
+    responds_to_calls(&mut scenario, PushVerdict::Accepted);
+    scenario.sends(BOB, &says("1"));
+    responds_to_calls(&mut scenario, PushVerdict::Later(0));
+    scenario.sends(BOB, &says("2"));
+    writes(&mut scenario, "3");
+    assert_eq!(retried_texts(&mut scenario), [None, None, Some("3".to_owned())]);
+}
+
+#[test]
 fn mentioned_subscriber_gets_one_notification() {
     let mut scenario = new_scenario(true);
     scenario.sends(BOB, &subscribe("nick='bob'"));
