@@ -3,7 +3,7 @@
 //! clients (2.3).
 
 use stentor_xml::{Element, ElementRef};
-use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
 /// The settings' namespace.
 const SETTINGS_NS: &str = "urn:xmpp:notification-settings:1";
@@ -42,12 +42,58 @@ pub(super) fn is_muted(own: &BareJid, bookmark: &Element, stanza: Option<&Stanza
 
 /// True if a message mentions the account or its nickname, by XEP-0372 or in its text.
 pub(super) fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bool {
-    let reference = stanza.child("reference", "urn:xmpp:reference:0");
-    let is_referred_to = reference
-        .as_ref()
-        .and_then(|reference| reference.attribute("uri")?.strip_prefix("xmpp:"))
-        .is_some_and(|uri| uri == own.as_str());
-    let name = nick.or(own.local()).unwrap_or_default().to_lowercase();
-    let text = stanza.child_text("body").unwrap_or_default().to_lowercase();
-    is_referred_to || (!name.is_empty() && text.contains(&name))
+    let name = nick.or(own.local()).unwrap_or_default();
+    let is_own_address = |address: Jid| {
+        let is_in_room = stanza.from().is_some_and(|from| from.bare() == address.bare());
+        address.bare() == own.as_str() || (is_in_room && address.resource() == Some(name))
+    };
+    let references = stanza.children().filter(|child| child.is("reference", "urn:xmpp:reference:0"));
+    let mut addresses = references.filter_map(|child| {
+        let reference = stanza.element(child);
+        Jid::parse(reference.attribute("uri")?.strip_prefix("xmpp:")?).ok()
+    });
+    let text = stanza.child_text("body").unwrap_or_default();
+    addresses.any(is_own_address) || contains_word(&text.to_lowercase(), &name.to_lowercase())
+}
+
+/// True if `text` has `word`, and not only inside a longer word. Both are in lower case. Scripts without case need no
+/// boundary, since many of them write no spaces, or attach particles to a name.
+fn contains_word(text: &str, word: &str) -> bool {
+    let is_word_part = |character: char| character.is_lowercase() || character.is_numeric();
+    let is_whole_at = |start: usize| {
+        let before = text.get(..start).unwrap_or_default();
+        let after = text.get(start + word.len()..).unwrap_or_default();
+        let is_joined_before = before.ends_with(is_word_part) && word.starts_with(is_word_part);
+        let is_joined_after = word.ends_with(is_word_part) && after.starts_with(is_word_part);
+        !is_joined_before && !is_joined_after
+    };
+    !word.is_empty() && text.match_indices(word).any(|(start, _)| is_whole_at(start))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mention_is_a_whole_nickname_or_a_reference() {
+        let own = BareJid::parse("juliet@a.example").unwrap();
+        let reference = |to: &str| format!("<reference xmlns='urn:xmpp:reference:0' uri='xmpp:{to}'/>");
+        for (nick, body, references, expected) in [
+            ("Ann", "Ann: call me", String::new(), true),
+            ("Ann", "I cannot, ask @ann's desk", String::new(), true),
+            ("Ann", "I cannot find the door", String::new(), false),
+            ("Ann", "Anna, Joann and ann2", String::new(), false),
+            ("Ян", "январь", String::new(), false),
+            ("Ann", "请Ann来", String::new(), true),
+            ("太郎", "太郎さん", String::new(), true),
+            ("", "hello", String::new(), false),
+            ("Ann", "look", reference("romeo@b.example"), false),
+            ("Ann", "look", reference("romeo@b.example") + &reference("juliet@a.example"), true),
+            ("Ann", "look", reference("crew@rooms.example/Ann"), true),
+            ("Ann", "look", reference("other@rooms.example/Ann"), false),
+        ] {
+            let xml = format!("<message from='crew@rooms.example/Bob'><body>{body}</body>{references}</message>");
+            assert_eq!(mentions(&own, Some(nick), &Stanza::parse(&xml).unwrap()), expected, "{nick} in {xml}");
+        }
+    }
 }
