@@ -144,7 +144,7 @@ fn unreachable(cli_session: &mut CliSession, service: &str, hosts: &[String]) ->
 fn state(push: &PushEntry) -> String {
     match (push.woken_seconds, push.state.as_str()) {
         (Some(woken), _) => format!(
-            "woken {} ago, but has not connected since; until it does, only calls wake it, and one message a day",
+            "woken {} ago, but has not connected since; until it does, each call wakes it, and one message in five minutes, or each message if its notifications have content",
             duration(woken)
         ),
         (None, "connected") => "connected; it is woken if it does not acknowledge a message".to_owned(),
