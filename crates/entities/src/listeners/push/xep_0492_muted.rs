@@ -92,8 +92,13 @@ mod tests {
             ("Ann", "look", reference("crew@rooms.example/Ann"), true),
             ("Ann", "look", reference("other@rooms.example/Ann"), false),
         ] {
-            let xml = format!("<message from='crew@rooms.example/Bob'><body>{body}</body>{references}</message>");
-            assert_eq!(mentions(&own, Some(nick), &Stanza::parse(&xml).unwrap()), expected, "{nick} in {xml}");
+            let xml =
+                format!("<message from='crew@rooms.example/Bob'><body>{body}</body>{references}</message>");
+            assert_eq!(
+                mentions(&own, Some(nick), &Stanza::parse(&xml).unwrap()),
+                expected,
+                "{nick} in {xml}"
+            );
         }
     }
 }

@@ -355,7 +355,6 @@ impl User {
     /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
-        self.finish_offline_delivery(index);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let queried = match resource.delivery_mode {
             DeliveryMode::CatchingUp(queried) => queried,
@@ -387,6 +386,7 @@ impl User {
             resource.delivery_mode = DeliveryMode::CatchingUp(None);
             self.continue_catch_up(index, effects);
         }
+        self.finish_offline_delivery(index);
     }
 
     fn deliver_row(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {

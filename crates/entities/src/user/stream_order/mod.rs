@@ -4,7 +4,7 @@
 //! parked, with the rest of its stream. All other stanzas pass, so independent requests still run concurrently.
 //!
 //! Presence has no response. If a stanza depends on it, the account pings the recipient, and waits for that response.
-//! Presence that starts the delivery of offline messages is in flight until their first page is read.
+//! Presence that starts the delivery of offline messages is in flight until all are sent, or the client is behind.
 //!
 //! After a timeout, nothing waits for that recipient until it responds again, or another timeout period has passed.
 
@@ -283,9 +283,11 @@ impl User {
         }
     }
 
-    /// Finishes the presence that has waited for a page of offline messages, if one is in flight.
+    /// Finishes the presence that has waited for offline messages, unless the store reads another page of them.
     pub(super) fn finish_offline_delivery(&mut self, index: usize) {
-        if let Some(resource) = self.resources.get_mut(index) {
+        if let Some(resource) = self.resources.get_mut(index)
+            && !matches!(resource.delivery_mode, DeliveryMode::CatchingUp(Some(_)))
+        {
             resource.in_flight.forget(|stanza| stanza.footprint.scope == Scope::OfflineMessages);
         }
     }

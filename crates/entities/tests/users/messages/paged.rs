@@ -91,6 +91,16 @@ fn stanzas_after_initial_presence_do_not_overtake_offline_messages() {
 }
 
 #[test]
+fn unavailable_presence_does_not_overtake_later_pages_of_offline_messages() {
+    let mut scenario = new_scenario(false);
+    for _ in 0..110 {
+        scenario.sends(DAVE, "<message to='fay@a.example' type='chat'><body>x</body></message>");
+    }
+    scenario.sends_together(FAY, &["<presence/>".to_owned(), "<presence type='unavailable'/>".to_owned()]);
+    assert_eq!(bodies(&mut scenario).len(), 120);
+}
+
+#[test]
 fn messages_of_a_lost_page_are_delivered() {
     for is_managed in [true, false] {
         let mut scenario = new_scenario(is_managed);
