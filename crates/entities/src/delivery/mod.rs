@@ -24,7 +24,7 @@ mod unsettled;
 pub(crate) use dedup::{DedupKey, SENT, exchange_key};
 pub(crate) use forward_history::{SEEN, eviction_threshold};
 pub(crate) use ids::{first_id_at, id_timestamp};
-pub(crate) use outbox::{HeldForward, OutgoingMessage, RETRY_TIMER, SettledEntry};
+pub(crate) use outbox::{HeldForward, OutgoingMessage, RETRY_TIMER, SettleUrgency, SettledEntry};
 
 use crate::lazy_box::LazyBox;
 use bounces::DelegatedBounces;

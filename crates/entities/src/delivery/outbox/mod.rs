@@ -52,10 +52,8 @@ pub(super) struct Outbox {
     is_retry_due: bool,
     /// Confirmed entries, which a later write settles in the log.
     settled: Vec<SettledEntry>,
-    /// True if one of the confirmed stanzas [must not be sent again](needs_prompt_settling) after a crash.
-    is_settling_urgent: bool,
-    /// True if one of the confirmed messages went to a room.
-    has_room_settled: bool,
+    /// The highest urgency among the confirmed entries.
+    settle_urgency: SettleUrgency,
     /// The receivers and ids of confirmed messages to other servers, because an error can still arrive for them.
     bounceable: Vec<DedupKey>,
 }
@@ -130,17 +128,36 @@ impl OutboxEntry {
     }
 }
 
-/// True if the recipient that has accepted this stanza might not recognise it as a duplicate. Another server never does.
-/// An address without an account accepts presence, errors and headlines without a record, so a duplicate could reach an
-/// account that is created there later. The same holds for a node that does not exist.
-fn needs_prompt_settling(target: &EntityKey, stanza: &Stanza) -> bool {
-    match target {
-        EntityKey::Domain(_) | EntityKey::Node(_) => true,
-        EntityKey::User(_) => {
-            stanza.kind() != StanzaKind::Message
-                || matches!(stanza.message_type(), MessageType::Error | MessageType::Headline)
+/// How soon a confirmed entry must be settled in the log, from the least urgent to the most. Until it is settled, a
+/// crash makes the entity send its stanza again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SettleUrgency {
+    /// At any time, because the recipient recognises a duplicate.
+    #[default]
+    Lazy,
+    /// Before the account joins a room. That can be a new room at the address of the recipient, which would accept a
+    /// duplicate.
+    BeforeRoomJoin,
+    /// At once, because the recipient might not recognise a duplicate. Another server never does. An address without an
+    /// account accepts presence, errors and headlines without a record, so a duplicate could reach an account that is
+    /// created there later. The same holds for a node that does not exist.
+    Immediate,
+}
+
+impl SettleUrgency {
+    /// The urgency for a stanza that this recipient has accepted.
+    fn of(target: &EntityKey, stanza: &Stanza) -> Self {
+        match target {
+            EntityKey::Domain(_) | EntityKey::Node(_) => Self::Immediate,
+            EntityKey::User(_)
+                if stanza.kind() != StanzaKind::Message
+                    || matches!(stanza.message_type(), MessageType::Error | MessageType::Headline) =>
+            {
+                Self::Immediate
+            }
+            EntityKey::Room(_) => Self::BeforeRoomJoin,
+            _ => Self::Lazy,
         }
-        _ => false,
     }
 }
 
@@ -400,8 +417,8 @@ impl ReliableDelivery {
             ForwardOutcome::Accepted => {
                 let OutboxEntry { target, message, .. } = self.outbox.remove(confirmation.id)?;
                 let OutgoingMessage { stanza, stream_position, dedup_key, is_archived, .. } = message;
-                self.outbox.is_settling_urgent |= needs_prompt_settling(&target, &stanza);
-                self.outbox.has_room_settled |= matches!(target, EntityKey::Room(_));
+                let urgency = SettleUrgency::of(&target, &stanza);
+                self.outbox.settle_urgency = self.outbox.settle_urgency.max(urgency);
                 self.outbox.settled.push(SettledEntry {
                     id: confirmation.id,
                     is_archived,
@@ -450,20 +467,14 @@ impl ReliableDelivery {
         self.outbox.settled.len()
     }
 
-    /// True if confirmed entries have to be settled at once.
-    pub(crate) fn is_settling_urgent(&self) -> bool {
-        self.outbox.is_settling_urgent
-    }
-
-    /// True if a confirmed message to a room is not settled in the log yet.
-    pub(crate) fn has_room_settled(&self) -> bool {
-        self.outbox.has_room_settled
+    /// How soon the confirmed entries must be settled in the log.
+    pub(crate) fn settle_urgency(&self) -> SettleUrgency {
+        self.outbox.settle_urgency
     }
 
     /// Returns the confirmed entries, which the caller settles in the log. Their dedup keys are stored.
     pub(crate) fn take_settled(&mut self, now: Now, effects: &mut Effects) -> Vec<SettledEntry> {
-        self.outbox.is_settling_urgent = false;
-        self.outbox.has_room_settled = false;
+        self.outbox.settle_urgency = SettleUrgency::Lazy;
         let settled = std::mem::take(&mut self.outbox.settled);
         let mut dedup_keys: Vec<DedupKey> = settled.iter().filter_map(|settled| settled.dedup_key).collect();
         dedup_keys.append(&mut self.outbox.bounceable);

@@ -1,7 +1,7 @@
 //! Removes settled entries from the log. The removal is combined with another write, if there is one soon.
 
 use super::inbox::DELIVERED_RECORD;
-use crate::delivery::SettledEntry;
+use crate::delivery::{SettleUrgency, SettledEntry};
 use crate::user::User;
 use crate::user::collection::STATE;
 use crate::user::load::put_stream;
@@ -37,7 +37,7 @@ impl User {
     /// Removes the settled entries of messages to rooms, before the account may become a participant of a room. That
     /// can be a new room at the address of a destroyed one, which would accept the old messages after a crash.
     pub(crate) fn settle_sent_to_rooms(&mut self, now: Now, effects: &mut Effects) {
-        if self.delivery.has_room_settled() {
+        if self.delivery.settle_urgency() >= SettleUrgency::BeforeRoomJoin {
             self.write_settled_sent(now, effects);
         }
     }
@@ -55,7 +55,8 @@ impl User {
 
     /// Removes settled entries together with another write, or soon.
     pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
-        if self.delivery.settled_count() >= SETTLED_SENT_MAX || self.delivery.is_settling_urgent() {
+        let is_urgent = self.delivery.settle_urgency() == SettleUrgency::Immediate;
+        if is_urgent || self.delivery.settled_count() >= SETTLED_SENT_MAX {
             self.write_settled_sent(now, effects);
         } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
             self.is_sent_settle_due = true;
