@@ -184,7 +184,8 @@ pub(super) fn remove_client(
     let client = known
         .and_then(|record| KnownClient::from_json(&record.value))
         .ok_or(StanzaCondition::ItemNotFound)?;
-    match client.tombstone().filter(|_| user.hosts.level >= FormatLevel::V4) {
+    let tombstone = if user.hosts.level >= FormatLevel::V4 { client.tombstone() } else { None };
+    match tombstone {
         Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
         None => effects.delete(CLIENTS, id),
     }
