@@ -65,7 +65,7 @@ pub(crate) struct AuditRecord {
     pub(crate) event: AuditEvent,
 }
 
-/// What the output of an operation adds to its entry.
+/// The details that an operation's output adds to its audit entry.
 #[derive(Clone, Default)]
 pub(crate) struct AuditedOutput {
     /// The name of what the operation has created.

@@ -48,7 +48,7 @@ pub trait ProcessControl: Send + Sync {
 pub struct AdminContext {
     /// The parts that operations share with the jobs. Their fields and methods count as its own.
     pub jobs: stentor_jobs::JobContext,
-    /// What the connections of clients use: certificates, credentials, limits.
+    /// The services that client connections use: certificates, credentials, limits.
     pub services: Arc<SessionServices>,
     /// `None` if the server does not connect to others.
     pub federation: Option<Arc<FederationManager>>,

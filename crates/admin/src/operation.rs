@@ -40,7 +40,7 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
         None
     }
 
-    /// What it has changed, for the audit log, if its target cannot tell. It must hold no secret.
+    /// A description of the change for the audit log, if the target does not show it. It must hold no secret.
     fn audit_detail(_output: &Self::Output) -> Option<String> {
         None
     }

@@ -32,7 +32,7 @@ const EDIT_FORMS: [EditForm; 5] = [
     EditForm { operation: "group.change", source: ("group.show", &[]), text_field: Some("name") },
 ];
 
-/// What a person has done with a field.
+/// A person's edit of a form field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FieldEdit {
     /// It must not be saved.

@@ -24,7 +24,7 @@ pub(crate) struct DeviceChecker {
     copies: BTreeSet<(SimMessageId, usize, u64)>,
 }
 
-/// What a client knows of its subscription.
+/// The state of a subscription, as its client knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SubscriptionState {
     /// It has none, or the node has not confirmed it yet.

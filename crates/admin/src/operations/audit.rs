@@ -54,7 +54,7 @@ pub struct AuditEntry {
     pub id: u64,
     /// When the operation began (RFC 3339).
     pub time: String,
-    /// What was done.
+    /// The recorded action.
     #[serde(flatten)]
     pub event: AuditEvent,
 }

@@ -59,7 +59,7 @@ pub struct Ban {
     pub force: bool,
 }
 
-/// What a ban has removed, or would remove.
+/// The report of a ban: everything that it has removed, or would remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Removal")]
 pub struct BanReport {

@@ -116,7 +116,7 @@ pub struct BadRow {
     pub line: u64,
     /// The row's address, if it is valid.
     pub jid: Option<String>,
-    /// What is wrong with the row. Only the column `name` is quoted, because another cell may hold a
+    /// The row's error. Only the column `name` is quoted, because another cell may hold a
     /// password.
     pub problem: String,
 }

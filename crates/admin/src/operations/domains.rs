@@ -162,7 +162,7 @@ pub struct DomainEntry {
     pub domain: String,
     /// `adding`, `open`, `closed` or `removing`.
     pub state: String,
-    /// What the removal is currently erasing: `accounts`, `rooms`, `nodes` or `services`.
+    /// The kind of data that the removal is erasing: `accounts`, `rooms`, `nodes` or `services`.
     pub step: Option<String>,
     /// The name of the domain's profile. `null` for a host of the configuration.
     pub profile: Option<String>,

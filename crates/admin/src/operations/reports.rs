@@ -82,7 +82,7 @@ pub struct ReportEntry {
     pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client gave.
     pub reason: String,
-    /// What the user wrote.
+    /// The reporter's comment.
     pub comment: String,
     /// The times of the reported messages, or their ids if the account does not know them.
     pub messages: Vec<String>,

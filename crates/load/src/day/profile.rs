@@ -1,4 +1,4 @@
-//! What a user does in a day. `docs/benchmarks.md` says which of these numbers are published, and which are assumed.
+//! A user's daily activity. `docs/benchmarks.md` says which of these numbers are published, and which are assumed.
 //! `scripts/compare.d/history.py` fills stores by the same numbers.
 
 /// The users of a mesh. All are contacts of each other, and are in one room.

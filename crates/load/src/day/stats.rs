@@ -17,7 +17,7 @@ use crate::report::{LatencyPercentiles, per};
 /// The event from whose count the number of user-days is computed.
 pub(super) const WAKE_UPS: &str = "wake_ups";
 
-/// What all meshes have done since the measurement began.
+/// The statistics of all meshes since the measurement began.
 pub(crate) struct DayStats {
     users: u32,
     events: Mutex<BTreeMap<&'static str, u64>>,

@@ -17,7 +17,7 @@ pub struct CliArguments {
     #[command(flatten)]
     pub options: GlobalOptions,
 
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: LocalCommand,
 }
@@ -118,7 +118,7 @@ pub enum LocalCommand {
     Setup(SetupArguments),
     /// Check the configuration and its certificates, and list every error
     Check {
-        /// What to check instead.
+        /// The check to run instead.
         #[command(subcommand)]
         what: Option<CheckCommand>,
     },

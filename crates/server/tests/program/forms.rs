@@ -1,4 +1,4 @@
-//! What the console's forms save, and how they read addresses.
+//! The console's forms: the values that they save, and how they read addresses.
 
 use crate::console_client::{ConsoleFixture, JULIET, between, encoded};
 use crate::domains::{assert_fails, assert_succeeds};

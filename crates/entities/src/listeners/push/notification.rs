@@ -1,4 +1,4 @@
-//! What a client is notified of, and the part of it that may be stored.
+//! The content of a push notification, and the part of it that may be stored.
 
 use crate::stanza::notification_filter::{NotificationKind, readable_text};
 use serde::{Deserialize, Serialize};
@@ -52,7 +52,7 @@ pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// What an app needs to ring before it has connected.
+/// The details of a call, which let an app ring before it has connected.
 #[derive(Clone, Debug)]
 pub(super) struct IncomingCall {
     /// The caller's full address.

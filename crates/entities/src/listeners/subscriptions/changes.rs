@@ -18,7 +18,7 @@ use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaErr
 /// Subscribers of one room.
 const SUBSCRIBERS_MAX: usize = 10_000;
 
-/// What a person's clients get when a subscription begins or ends. The notice is part of the message to the account,
+/// The notice to a person's clients when a subscription begins or ends. It is part of the message to the account,
 /// which passes it on only if it has accepted the subscription.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ChangeNotice {

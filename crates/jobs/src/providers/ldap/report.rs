@@ -12,7 +12,7 @@ use super::plan::LdapAccountChange;
 use crate::registry::VERSION;
 use crate::{ControlResult, JobContext};
 
-/// What a round has changed. After a dry run, it is what a round would change.
+/// The changes that one LDAP synchronisation has made, or in a dry run would make.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Report")]
 pub struct LdapSyncReport {

@@ -19,7 +19,7 @@ use crate::wiring;
 struct ServerReport {
     server: String,
     works: bool,
-    /// What the server did, or why it failed.
+    /// The result of the server's check, or the reason for its failure.
     result: String,
 }
 
