@@ -7,7 +7,7 @@ use crate::check::{SequenceTracker, StanzaTag};
 use crate::element;
 use crate::link::{ClientError, ClientLink};
 use crate::run::{ClientGroup, LoadRun, progress};
-use crate::send_times::DueTimes;
+use crate::send_times::{DueTimes, advance_schedule};
 use crate::stats::RunStats;
 
 /// The properties of the messages of a run, and how fast they are sent.
@@ -63,14 +63,7 @@ impl ChatPair {
     fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (flow, link) in self.flows.iter_mut().zip(&mut self.links) {
             while flow.sent < flow.quota && flow.in_flight() < self.params.window {
-                let mut due = now;
-                if let Some(interval) = self.params.interval {
-                    if flow.next_due > now {
-                        break;
-                    }
-                    due = flow.next_due;
-                    flow.next_due += interval;
-                }
+                let Some(due) = advance_schedule(&mut flow.next_due, self.params.interval, now) else { break };
                 flow.send(link, run, due, &self.body);
             }
             if flow.sent >= flow.quota {

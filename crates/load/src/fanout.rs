@@ -10,6 +10,7 @@ use crate::element;
 use crate::link::{ClientError, ClientLink};
 use crate::mesh::ContactMesh;
 use crate::run::{ClientGroup, LoadRun, progress};
+use crate::send_times::advance_schedule;
 use crate::stats::RunStats;
 
 /// A way to send a stanza to all clients of a group.
@@ -88,14 +89,7 @@ impl<M: FanoutChannel> FanoutGroup<M> {
     fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (sender, link) in self.senders.iter_mut().zip(&mut self.mesh.links) {
             while sender.sent < sender.quota && sender.in_flight() < self.rate.window {
-                let mut due = now;
-                if let Some(interval) = self.rate.interval {
-                    if sender.next_due > now {
-                        break;
-                    }
-                    due = sender.next_due;
-                    sender.next_due += interval;
-                }
+                let Some(due) = advance_schedule(&mut sender.next_due, self.rate.interval, now) else { break };
                 let identity = sender.send(run, due);
                 self.channel.write(identity, link.begin_stanza());
                 link.end_stanza();

@@ -1,7 +1,19 @@
 //! The moments at which messages were due, to measure latencies from.
 
 use std::collections::VecDeque;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// Returns when a sender's next stanza was due, and moves `next_due` on by one interval. `None` if it is not due yet.
+/// Without an interval, each stanza is due now.
+pub(crate) fn advance_schedule(next_due: &mut Instant, interval: Option<Duration>, now: Instant) -> Option<Instant> {
+    let Some(interval) = interval else { return Some(now) };
+    let due = *next_due;
+    if due > now {
+        return None;
+    }
+    *next_due += interval;
+    Some(due)
+}
 
 /// The moment at which each message of a flow was due, until the message arrives.
 #[derive(Debug, Default)]
