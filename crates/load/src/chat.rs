@@ -63,7 +63,9 @@ impl ChatPair {
     fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (flow, link) in self.flows.iter_mut().zip(&mut self.links) {
             while flow.sent < flow.quota && flow.in_flight() < self.params.window {
-                let Some(due) = advance_schedule(&mut flow.next_due, self.params.interval, now) else { break };
+                let Some(due) = advance_schedule(&mut flow.next_due, self.params.interval, now) else {
+                    break;
+                };
                 flow.send(link, run, due, &self.body);
             }
             if flow.sent >= flow.quota {

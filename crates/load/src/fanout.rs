@@ -89,7 +89,9 @@ impl<M: FanoutChannel> FanoutGroup<M> {
     fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (sender, link) in self.senders.iter_mut().zip(&mut self.mesh.links) {
             while sender.sent < sender.quota && sender.in_flight() < self.rate.window {
-                let Some(due) = advance_schedule(&mut sender.next_due, self.rate.interval, now) else { break };
+                let Some(due) = advance_schedule(&mut sender.next_due, self.rate.interval, now) else {
+                    break;
+                };
                 let identity = sender.send(run, due);
                 self.channel.write(identity, link.begin_stanza());
                 link.end_stanza();

@@ -5,7 +5,11 @@ use std::time::{Duration, Instant};
 
 /// Returns when a sender's next stanza was due, and moves `next_due` on by one interval. `None` if it is not due yet.
 /// Without an interval, each stanza is due now.
-pub(crate) fn advance_schedule(next_due: &mut Instant, interval: Option<Duration>, now: Instant) -> Option<Instant> {
+pub(crate) fn advance_schedule(
+    next_due: &mut Instant,
+    interval: Option<Duration>,
+    now: Instant,
+) -> Option<Instant> {
     let Some(interval) = interval else { return Some(now) };
     let due = *next_due;
     if due > now {

@@ -11,14 +11,12 @@ use std::pin::Pin;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
-use actix_web::rt::time::timeout;
-use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
 use super::page::escaped;
 use super::{PageLanguage, PageLayout, PublicSite, apps, chat};
-use crate::browser::is_cross_site;
-use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
+use crate::limits::FORM_BYTES_MAX;
 
 const SCRIPT: &str = include_str!("invite/form.js");
 /// The relative path from the page to `/`. A relative URL also works behind a proxy.
@@ -133,18 +131,16 @@ async fn submit(
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
     let language = page_layout.language;
-    if is_cross_site(&request) {
-        let content = format!("<p>{}</p>", language.text("foreign"));
-        return page_layout.page(StatusCode::FORBIDDEN, &language.text("invite-nothing"), &content);
+    if let Some(refusal) = page_layout.cross_site_refusal("invite-nothing") {
+        return refusal;
     }
-    let signup_form =
-        timeout(FORM_TIMEOUT, web::Form::<SignupForm>::from_request(&request, &mut body.into_inner())).await;
+    let signup_form = page_layout.read_form::<SignupForm>(body).await;
     let (host, token) = path.into_inner();
     let page = match find(&site, &host, &token).await {
         Ok(invitation) => InvitationPage { layout: &page_layout, host: &host, invitation },
         Err(error) => return unavailable(&page_layout, &error),
     };
-    let Ok(Ok(web::Form(SignupForm { username, password, repeated }))) = signup_form else {
+    let Some(SignupForm { username, password, repeated }) = signup_form else {
         return page.render(StatusCode::BAD_REQUEST, "", &language.text("incomplete"));
     };
     // The keyboards of phones add a space after a word.

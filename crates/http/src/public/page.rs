@@ -4,13 +4,16 @@
 use std::sync::LazyLock;
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::rt::time::timeout;
+use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use super::{PageLanguage, PublicSite};
-use crate::browser::{STYLE, html};
+use crate::browser::{STYLE, html, is_cross_site};
+use crate::limits::FORM_TIMEOUT;
 
 /// The style is part of each page, so the policy names it by its hash.
 static POLICY: LazyLock<String> = LazyLock::new(|| {
@@ -49,6 +52,23 @@ impl<'a> PageLayout<'a> {
     /// The domain to which the request is addressed.
     pub fn domain(&self) -> Option<String> {
         self.site.domain(self.request.connection_info().host()).map(|domain| domain.name)
+    }
+
+    /// The page that refuses a form, if another site has sent it. `title_id` is the id of the page's translated title.
+    pub(super) fn cross_site_refusal(&self, title_id: &str) -> Option<HttpResponse> {
+        if !is_cross_site(self.request) {
+            return None;
+        }
+        let content = format!("<p>{}</p>", self.language.text("foreign"));
+        Some(self.page(StatusCode::FORBIDDEN, &self.language.text(title_id), &content))
+    }
+
+    /// Reads the form in the request's body. `None` if it is invalid, too large, or arrives too slowly.
+    pub(super) async fn read_form<T: DeserializeOwned + 'static>(&self, body: web::Payload) -> Option<T> {
+        let mut payload = body.into_inner();
+        let form =
+            timeout(FORM_TIMEOUT, web::Form::<T>::from_request(self.request, &mut payload)).await.ok()?;
+        form.ok().map(web::Form::into_inner)
     }
 
     /// A link to the operator's terms of use, if there are any.

@@ -5,14 +5,12 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
 use actix_web::http::StatusCode;
-use actix_web::rt::time::timeout;
-use actix_web::{FromRequest as _, HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
 
 use super::page::escaped;
 use super::{AccountLinkError, AccountLinkFuture, PageLayout, PublicSite, chat};
-use crate::browser::is_cross_site;
-use crate::limits::{FORM_BYTES_MAX, FORM_TIMEOUT};
+use crate::limits::FORM_BYTES_MAX;
 
 /// The relative path from the page to `/`. A relative URL also works behind a proxy.
 const ROOT: &str = "../../";
@@ -85,20 +83,17 @@ async fn submit(
 ) -> HttpResponse {
     let page_layout = PageLayout::new(&request, &site);
     let language = page_layout.language;
-    if is_cross_site(&request) {
-        let content = format!("<p>{}</p>", language.text("foreign"));
-        return page_layout.page(StatusCode::FORBIDDEN, &language.text("reset-nothing"), &content);
+    if let Some(refusal) = page_layout.cross_site_refusal("reset-nothing") {
+        return refusal;
     }
-    let fields =
-        timeout(FORM_TIMEOUT, web::Form::<PasswordResetForm>::from_request(&request, &mut body.into_inner()))
-            .await;
+    let fields = page_layout.read_form::<PasswordResetForm>(body).await;
     let link = link(&request, path);
     let length_min = match site.resets.check(&link).await {
         Ok(length_min) => length_min,
         Err(error) => return unavailable(&page_layout, &error),
     };
     let render_form = |status, problem: String| form(&page_layout, status, &link, length_min, &problem);
-    let Ok(Ok(web::Form(PasswordResetForm { password, repeated }))) = fields else {
+    let Some(PasswordResetForm { password, repeated }) = fields else {
         return render_form(StatusCode::BAD_REQUEST, language.text("incomplete"));
     };
     if password != repeated {
