@@ -10,6 +10,7 @@
 //! | `alone` | the revision with which a server without a cluster has opened the store |
 //! | `fence` | the writers that the last change must still stop, see `fence.rs` |
 //! | `name`, `secret` | the name of the cluster, and the secret of its servers |
+//! | `restoring` | present while a restore is unfinished |
 
 use crate::connection::{MongoConnection, ReadIsolation};
 use crate::error::MongoCallError;

@@ -164,6 +164,34 @@ impl MongoStore {
         self.set_secret(doc! { "_id": KEY }, secret)
     }
 
+    /// Marks the store as incomplete while a restore writes it, or removes the mark.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn set_restoring(&self, is_restoring: bool) -> Result<(), MongoOpenError> {
+        let change = if is_restoring {
+            doc! { "$set": { "restoring": true } }
+        } else {
+            doc! { "$unset": { "restoring": "" } }
+        };
+        self.with_retries(|connection| {
+            cluster::update(connection, doc! { "_id": KEY }, change.clone(), COMMAND_TIMEOUT)
+        })
+        .map(drop)
+    }
+
+    /// True if a restore has begun, and has not finished.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn is_restoring(&self) -> Result<bool, MongoOpenError> {
+        self.with_retries(|connection| {
+            let projection = doc! { "restoring": 1 };
+            let found = cluster::fields(connection, projection, ReadIsolation::Confirmed, COMMAND_TIMEOUT)?;
+            Ok(found.is_some_and(|found| found.contains_key("restoring")))
+        })
+    }
+
     fn set_secret(&self, condition: Document, secret: StoreSecret) -> Result<(), MongoOpenError> {
         let change = doc! { "$set": { "secret": binary(&secret.0) } };
         self.with_retries(|connection| {

@@ -102,7 +102,7 @@ pub use outage::OutageLogger;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
 pub use readers::ReadStrategy;
 pub use register::{ClusterRegister, LaneId, SharedStore};
-pub use restore::{RestoreError, RestoreSummary, import, restore};
+pub use restore::{RestoreError, RestoreSummary, import, restore, restore_with};
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;
 pub use store::{

@@ -152,6 +152,18 @@ fn import_draft(
 /// The store is not empty, the export is invalid, or the engine failed. Except after [`RestoreError::HasRows`], the
 /// store has some of the rows.
 pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
+    restore_with(backend, from, || Ok(()))
+}
+
+/// Like [`restore`], but calls `before_rows` once the store and the first line are accepted.
+///
+/// # Errors
+/// As for [`restore`], or `before_rows` failed.
+pub fn restore_with(
+    backend: &mut dyn StoreBackend,
+    from: impl BufRead,
+    before_rows: impl FnOnce() -> Result<(), StoreError>,
+) -> Result<RestoreSummary, RestoreError> {
     let mut is_empty = true;
     backend.reader().rows(&mut |_| {
         is_empty = false;
@@ -163,6 +175,7 @@ pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<Res
     let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
     let level = reader.level()?;
     backend.reader().format().set_level(level)?;
+    before_rows()?;
     restore_lanes::write(backend, |batches| read_rows(&mut reader, level, batches))
 }
 

@@ -14,7 +14,7 @@ use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
-use stentor_store::{LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreSecret};
+use stentor_store::{LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret};
 
 use super::progress::{ByteProgress, CountingIo};
 use crate::wiring::{self, SharedDatabase};
@@ -60,6 +60,9 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
     };
     let summary = imported.map_err(|error| restore_failure(error, path, &location, removal))?;
     let has_secret = restore_secret(config, summary.secret)?;
+    if config.store.embedded().is_none() {
+        open_shared(config)?.set_restoring(false).map_err(|error| unavailable(&error))?;
+    }
     let unserved = unserved_domains(config);
     if config.store.embedded().is_some() {
         // The store was opened again, which creates new files.
@@ -226,7 +229,10 @@ fn restore_shared(
     config: &Config,
     input: impl BufRead,
 ) -> Result<Result<RestoreSummary, RestoreError>, CliError> {
-    Ok(stentor_store::restore(&mut *open_standalone(config)?, input))
+    let database = open_shared(config)?;
+    let mut backend = database.standalone_backend().map_err(|error| unavailable(&error))?;
+    let mark_incomplete = || database.set_restoring(true).map_err(|error| StoreError::Engine(error.to_string()));
+    Ok(stentor_store::restore_with(&mut *backend, input, mark_incomplete))
 }
 
 fn open_standalone(config: &Config) -> Result<Box<dyn StoreBackend>, CliError> {
@@ -251,6 +257,7 @@ pub(super) fn open_read_only(config: &Config) -> Result<Store, CliError> {
     }
     let lane = LaneId { member: MemberId(0), lane: 0 };
     let database = open_shared(config)?;
+    database.check_complete().map_err(|error| unavailable(&error))?;
     // The first server stores a secret. A restore may store only rows.
     let has_secret = database.stored_secret().map_err(|error| unavailable(&error))?.is_some();
     let backend = database.backend(lane).map_err(|error| unavailable(&error))?;

@@ -60,6 +60,7 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     let name = config.cluster.as_ref().map(|member| member.name.clone());
     let opened = run_blocking(move || {
         let database = settings.open()?;
+        database.check_complete()?;
         claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
         let secret = database.secret(offered)?;
         settings.warn_of_connections(name.as_deref());

@@ -40,6 +40,22 @@ pub(crate) trait SharedDatabase: SharedStore {
 
     /// Replaces the shared secret with the one from a backup.
     fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError>;
+
+    /// Marks the store as incomplete while a restore writes it, or removes the mark.
+    fn set_restoring(&self, is_restoring: bool) -> Result<(), BoxedDatabaseError>;
+
+    /// True if a restore has begun, and has not finished.
+    fn is_restoring(&self) -> Result<bool, BoxedDatabaseError>;
+
+    /// Fails if the store has only a part of a backup.
+    fn check_complete(&self) -> Result<(), BoxedDatabaseError> {
+        if self.is_restoring()? {
+            let message = "a restore has failed, was interrupted or is still running, so the database is incomplete. \
+                           Let `stentor restore` finish, or restore into an empty database again";
+            return Err(message.into());
+        }
+        Ok(())
+    }
 }
 
 /// The settings of a store that is not embedded.

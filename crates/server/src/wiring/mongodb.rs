@@ -64,4 +64,12 @@ impl SharedDatabase for MongoStore {
     fn replace_secret(&self, secret: StoreSecret) -> Result<(), BoxedDatabaseError> {
         Ok(self.replace_secret(secret)?)
     }
+
+    fn set_restoring(&self, is_restoring: bool) -> Result<(), BoxedDatabaseError> {
+        Ok(self.set_restoring(is_restoring)?)
+    }
+
+    fn is_restoring(&self) -> Result<bool, BoxedDatabaseError> {
+        Ok(self.is_restoring()?)
+    }
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::database::{MEMBER, TestDatabase};
+use stentor_testkit::program::{initialised, stentor};
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
@@ -108,6 +109,24 @@ fn database_outage_loses_no_acknowledged_message() {
     let mut away = TestClient::bound(&server, from, "away@example.org/a");
     away.send("<presence/>");
     expect_messages(&mut away, 0..9);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn server_refuses_a_database_whose_restore_did_not_finish() {
+    let postgres = TestDatabase::postgres();
+    let folder = initialised();
+    let folder = folder.path();
+    fs::write(folder.join("truncated"), "{\"stentor_export\":4}\n").unwrap();
+    for (arguments, expected) in [
+        (&["restore", "truncated"][..], "it is truncated"),
+        (&["backup", "copy"][..], "the database is incomplete"),
+        (&["serve"][..], "the database is incomplete"),
+    ] {
+        let output = stentor(folder, arguments).envs(postgres.settings(folder)).output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(!output.status.success() && text.contains(expected), "{arguments:?}: {text}");
+    }
 }
 
 /// The rows of accounts in an export. Messages are only checked to be there. Each is with its sender or with its

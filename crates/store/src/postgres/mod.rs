@@ -120,6 +120,39 @@ impl PostgresStore {
             .map(drop)
     }
 
+    /// Marks the store as incomplete while a restore writes it, or removes the mark. The mark is an empty table, so
+    /// it is the same at all format levels.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn set_restoring(&self, is_restoring: bool) -> Result<(), PostgresOpenError> {
+        let sql = if is_restoring {
+            "CREATE TABLE IF NOT EXISTS unfinished_restore ()"
+        } else {
+            "DROP TABLE IF EXISTS unfinished_restore"
+        };
+        let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?;
+        let done = run_blocking(|| {
+            session.retry(self.target.retry_timeout, async |live| live.client.batch_execute(sql).await)
+        });
+        done.map_err(|error| self.database_error(&error))
+    }
+
+    /// True if a restore has begun, and has not finished.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub fn is_restoring(&self) -> Result<bool, PostgresOpenError> {
+        let sql = "SELECT to_regclass('unfinished_restore') IS NOT NULL";
+        let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?;
+        let found = run_blocking(|| {
+            session.retry(self.target.retry_timeout, async |live| {
+                live.client.query_one(sql, &[]).await?.try_get::<_, bool>(0)
+            })
+        });
+        found.map_err(|error| self.database_error(&error))
+    }
+
     fn query_secret(
         &self,
         sql: &str,
