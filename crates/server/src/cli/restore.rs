@@ -14,7 +14,9 @@ use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
-use stentor_store::{LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret};
+use stentor_store::{
+    LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret,
+};
 
 use super::progress::{ByteProgress, CountingIo};
 use crate::wiring::{self, SharedDatabase};
@@ -231,7 +233,8 @@ fn restore_shared(
 ) -> Result<Result<RestoreSummary, RestoreError>, CliError> {
     let database = open_shared(config)?;
     let mut backend = database.standalone_backend().map_err(|error| unavailable(&error))?;
-    let mark_incomplete = || database.set_restoring(true).map_err(|error| StoreError::Engine(error.to_string()));
+    let mark_incomplete =
+        || database.set_restoring(true).map_err(|error| StoreError::Engine(error.to_string()));
     Ok(stentor_store::restore_with(&mut *backend, input, mark_incomplete))
 }
 
