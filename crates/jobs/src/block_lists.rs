@@ -188,6 +188,8 @@ impl BlockListFetcher<'_> {
         let notified = std::mem::take(&mut *lists.notified.lock());
         let is_named = |name: &String| sources.iter().any(|source| source.name == *name);
         self.failures.retain(|name, _| is_in_charge && is_named(name));
+        // A list that is configured again has lost its stored copy, so it must not wait for its old schedule.
+        self.fetched.retain(|name, _| is_in_charge && is_named(name));
         if is_in_charge
             && self.context.hosts().block_lists().is_some_and(|rules| !rules.lists.keys().all(is_named))
         {

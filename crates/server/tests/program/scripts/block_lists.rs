@@ -81,10 +81,16 @@ fn lists_follow_their_sources_and_exempt_contacts_and_members() {
     wait_for("the source fails", || run(&server, "overview").unwrap().contains("item-not-found"));
     assert_contains(&run(&server, "status").unwrap(), "attention: A block list cannot be fetched");
     assert_contains(&run(&server, &format!("s2s blocked {TYBALT}")).unwrap(), "is on the list hashes");
-    fs::write(&file, before).unwrap();
+    fs::write(&file, &before).unwrap();
     run(&server, "reload").unwrap();
     wait_for("the lists end", || {
         run(&server, &format!("s2s blocked {TYBALT}")).unwrap().contains("is on no list")
+    });
+
+    fs::write(&file, format!("{before}\n{}", list("domains"))).unwrap();
+    run(&server, "reload").unwrap();
+    wait_for("the list is fetched again", || {
+        server.run_json(&["s2s", "blocked"])["lists"][0]["entries"] == 0
     });
 }
 
