@@ -5,7 +5,7 @@
 
 use super::call::{self, HOST_COUNTERS, HookCall, HookEffects, HookResult, STORED_BYTES_MAX};
 use super::values::{ScriptValue, ScriptValues, TIMERS_RECORD};
-use super::{QUEUE_PREFIX, Script, ScriptHook};
+use super::{COUNTERS_MAX, QUEUE_PREFIX, Script, ScriptHook};
 use crate::protocol::InternalElement;
 use crate::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use crate::state::{FilterVerdict, ListenerEffects};
@@ -407,8 +407,13 @@ impl HookDecision {
         for line in log_lines.iter() {
             script.program.log(owner.as_str(), false, line);
         }
-        if !counters.into_iter().all(|name| script.metrics.increment(name)) {
-            script.record_failure(owner.as_str(), "the script has too many counters");
+        let mut is_complete = true;
+        for name in counters {
+            is_complete &= script.metrics.increment(name);
+        }
+        if !is_complete {
+            let reason = format!("the script has too many counters; use at most {COUNTERS_MAX} names with tally");
+            script.record_failure(owner.as_str(), &reason);
         }
         self.changes.extend(changes.into_values());
         self.actions.extend(actions.into_iter().map(|action| EventDraft {

@@ -141,6 +141,8 @@ pub struct ScriptMetrics {
     /// The digest of the version that has failed last, and the number of calls at that time. Metrics outlast a reload.
     last_failure: Mutex<Option<(String, u64)>>,
     details: Mutex<ScriptMetricDetails>,
+    /// The counters that only earlier versions of the script have incremented. They give way to new ones.
+    stale_counters: Mutex<BTreeSet<String>>,
 }
 
 /// The counts and texts that a script chooses.
@@ -161,11 +163,20 @@ impl ScriptMetrics {
     /// Increments a counter of the script. Returns false if it is new and the limit of counters is reached.
     fn increment(&self, name: String) -> bool {
         let counters = &mut self.details.lock().unwrap_or_else(PoisonError::into_inner).counters;
+        let mut stale_counters = self.stale_counters.lock().unwrap_or_else(PoisonError::into_inner);
         if counters.len() >= COUNTERS_MAX && !counters.contains_key(&name) {
-            return false;
+            let Some(evicted) = stale_counters.pop_first() else { return false };
+            counters.remove(&evicted);
         }
+        stale_counters.remove(&name);
         *counters.entry(name).or_default() += 1;
         true
+    }
+
+    /// Notes that a reload has changed the script, which may no longer use its counters.
+    fn mark_counters_stale(&self) {
+        let names = self.details().counters.into_keys().collect();
+        *self.stale_counters.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 }
 
@@ -222,9 +233,12 @@ impl Hosts {
 
     /// The scripts after a reload. Each keeps the metrics of the earlier script with the same name.
     pub(crate) fn scripts_reloaded_from(&self, before: &Self) -> Arc<[Arc<Script>]> {
-        let continued = |script: &Arc<Script>| match before.script(&script.name) {
-            Some(old) => Arc::new(Script { metrics: Arc::clone(&old.metrics), ..Script::clone(script) }),
-            None => Arc::clone(script),
+        let continued = |script: &Arc<Script>| {
+            let Some(old) = before.script(&script.name) else { return Arc::clone(script) };
+            if old.digest != script.digest {
+                old.metrics.mark_counters_stale();
+            }
+            Arc::new(Script { metrics: Arc::clone(&old.metrics), ..Script::clone(script) })
         };
         self.scripts.iter().map(continued).collect()
     }

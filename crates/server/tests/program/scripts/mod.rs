@@ -129,6 +129,26 @@ fn refusal_returns_one_error_and_appears_in_the_trace() {
 }
 
 #[test]
+fn counters_of_a_replaced_script_give_way_to_new_ones() {
+    let server = start();
+    install(&server, "function sent(m) for n = 1, 15 do tally(m.id .. n) end tally('all') end", "");
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
+    for id in ["first", "second", "third"] {
+        juliet.send(&chat(ROMEO, id));
+        romeo.read_until(id);
+    }
+    install(&server, "function sent() tally('all') tally('new') end", "");
+    juliet.send(&chat(ROMEO, "fourth"));
+    romeo.read_until("fourth");
+    let script = listed(&server);
+    assert_eq!(script["counters"]["all"], 4);
+    assert_eq!(script["counters"]["new"], 1);
+    assert_eq!(script["failures"], 1);
+    uninstall(&server);
+}
+
+#[test]
 fn failing_script_gets_the_configured_verdict() {
     let server = start();
     let mut juliet = online(&server, JULIET);
