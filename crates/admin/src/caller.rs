@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_config::ScriptConfig;
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
@@ -108,6 +109,19 @@ impl Caller {
             AdminRole::Administer,
             Some(account.domain().to_owned()),
         )
+    }
+
+    /// A script that runs for an account or a room of this host. A script for certain domains is limited to the host.
+    ///
+    /// # Errors
+    /// The script has no role.
+    pub fn script(settings: &ScriptConfig, host: &str) -> OperationResult<Self> {
+        let role = settings.role.and_then(|role| <AdminRole as clap::ValueEnum>::from_str(role, false).ok());
+        let role = role.ok_or_else(|| {
+            ControlError::forbidden("the script no longer has a role; set `role` in its [[script]] section")
+        })?;
+        let domain = if settings.domains.is_empty() { None } else { Some(host.to_owned()) };
+        Ok(Self::new(CallerIdentity::Script(settings.name.clone()), role, domain))
     }
 
     /// Reports the progress of a long operation. Only the latest text is kept, so this may be called often.

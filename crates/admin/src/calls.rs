@@ -1,6 +1,5 @@
 //! Handles the requests that entities pass to the server, and executes the actions of scripts.
 
-use clap::ValueEnum;
 use serde_json::Value;
 use stentor_engine::EntityKey;
 use stentor_entities::protocol::InternalElement;
@@ -16,9 +15,7 @@ use tokio::runtime::Handle;
 
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
 use crate::submit::{IdempotentRequest, set_default_idempotency_key};
-use crate::{
-    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationEntry, OperationResult, ad_hoc,
-};
+use crate::{AdminContext, Caller, ControlError, OperationEntry, OperationResult, ad_hoc};
 
 impl AdminContext {
     /// The handler for the requests of entities: web requests of scripts, notifications of block lists and for apps,
@@ -79,19 +76,15 @@ impl AdminContext {
         };
         let config = self.config();
         let settings = config.scripts.iter().find(|settings| settings.name == script);
-        let role = settings.and_then(|settings| AdminRole::from_str(settings.role?, false).ok());
-        let role = role.ok_or_else(|| {
-            ControlError::forbidden("the script no longer has a role; set `role` in its [[script]] section")
-        })?;
-        let domain = settings.filter(|settings| !settings.domains.is_empty()).map(|_| host);
+        let settings =
+            settings.ok_or_else(|| ControlError::forbidden("the script was removed by a reload"))?;
+        let caller = Caller::script(settings, &host)?;
         if OperationEntry::find(&operation)?.accepts_idempotency_key()
             && let Value::Object(input) = &mut input
         {
             set_default_idempotency_key(input, &id);
         }
-        self.dispatch(&Caller::new(CallerIdentity::Script(script), role, domain), &operation, input)
-            .await
-            .map(drop)
+        self.dispatch(&caller, &operation, input).await.map(drop)
     }
 
     async fn send_as_host(&self, host: &str, to: &str, text: &str, id: &str) -> OperationResult<()> {

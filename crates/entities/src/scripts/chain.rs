@@ -412,7 +412,8 @@ impl HookDecision {
             is_complete &= script.metrics.increment(name);
         }
         if !is_complete {
-            let reason = format!("the script has too many counters; use at most {COUNTERS_MAX} names with tally");
+            let reason =
+                format!("the script has too many counters; use at most {COUNTERS_MAX} names with tally");
             script.record_failure(owner.as_str(), &reason);
         }
         self.changes.extend(changes.into_values());

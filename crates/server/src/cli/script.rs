@@ -6,7 +6,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
-use stentor_admin::{ControlErrorKind, OperationEntry};
+use stentor_admin::{Caller, ControlError, ControlErrorKind, OperationEntry};
+use stentor_config::ScriptConfig;
 use stentor_entities::scripts::{
     HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook, quote_long_integers,
 };
@@ -206,19 +207,34 @@ pub(super) fn run(
         lines.extend(effects(&work, call.now));
         lines
     })?;
-    let checked = hook_error.map_or_else(|| check_operations(&work.actions), Err);
+    let checked = hook_error.map_or_else(|| check_operations(settings, &domain, &work.actions), Err);
     checked.map_err(|why| CliError::new(ControlErrorKind::Refused, why))
 }
 
-/// Checks that each operation exists, and would accept its input. The server finds that out only after the hook.
-fn check_operations(actions: &[ScriptAction]) -> Result<(), String> {
+/// Checks that the operation exists, that the script may call it, and that it would accept the input.
+fn check_operation(
+    settings: &ScriptConfig,
+    host: &str,
+    name: &str,
+    input: &Value,
+) -> Result<(), ControlError> {
+    let entry = OperationEntry::find(name)?;
+    let caller = Caller::script(settings, host)?;
+    caller.require_role(&entry.metadata)?;
+    if !caller.is_offered(&entry.metadata) {
+        return Err(ControlError::forbidden("it concerns the whole server, but the script has `domains`"));
+    }
+    entry.check_input(input.clone())
+}
+
+/// Checks each call of an operation. The server finds a mistake only after the hook.
+fn check_operations(settings: &ScriptConfig, host: &str, actions: &[ScriptAction]) -> Result<(), String> {
     for action in actions {
         if let ScriptAction::Call { operation, input } = action {
-            let checked = OperationEntry::find(operation).and_then(|entry| entry.check_input(input.clone()));
-            checked.map_err(|error| {
+            check_operation(settings, host, operation, input).map_err(|error| {
                 let error = stentor_jobs::without_final_period(error);
                 format!(
-                    "the call of {operation} would fail: {error}. Correct the call in the script; \
+                    "the call of {operation} would fail: {error}. Correct the call or the script's settings; \
                      docs/operations.md lists the operations"
                 )
             })?;

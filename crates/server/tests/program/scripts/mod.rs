@@ -197,7 +197,7 @@ fn broken_script_is_reported_and_the_old_one_stays() {
 fn check_and_script_try_report_mistakes() {
     let server = start();
     let text = "function sent(m)\n  refuse('No.')\n  call(m.body, { jid = 'romeo@example.org', [m.id or 'jid'] = 'a@example.org' })\nend";
-    write(&server, text, "role = 'moderate'");
+    write(&server, text, "role = 'moderate'\ndomains = ['example.org']");
     let checked = server.command(&["check"]);
     let printed = String::from_utf8_lossy(&checked.stderr) + String::from_utf8_lossy(&checked.stdout);
     assert!(checked.status.success(), "{printed}");
@@ -205,6 +205,8 @@ fn check_and_script_try_report_mistakes() {
     assert_contains(&run(&server, "script try rule sent user.enable").unwrap(), "calls user.enable");
     for (arguments, expected) in [
         (&["user.enabel"][..], "there is no operation user.enabel"),
+        (&["user.remove"], "needs the role administer"),
+        (&["s2s.block"], "concerns the whole server"),
         (&["<message id='jdi'><body>user.enable</body></message>"], "unknown field `jdi`"),
         (&["user.enable", "--with", r#"{"aeg":1}"#], "unknown key aeg"),
     ] {
