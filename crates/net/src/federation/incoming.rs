@@ -155,7 +155,10 @@ impl IncomingS2sConnection {
                 }
                 _ => {}
             }
-            if self.throttled_until <= Instant::now() {
+            // The timer below uses this result too. If it read the clock again, the pause could end in between, and
+            // nothing would resume the reading.
+            let is_throttled = self.throttled_until > Instant::now();
+            if !is_throttled {
                 // The older connections have had enough time.
                 self.older.clear();
             }
@@ -212,7 +215,7 @@ impl IncomingS2sConnection {
                         self.throttled_until = Instant::now();
                     }
                 }
-                () = sleep_until(self.throttled_until), if self.throttled_until > Instant::now() => {}
+                () = sleep_until(self.throttled_until), if is_throttled => {}
                 reason = self.trust.withdrawn() => {
                     self.fail_untrusted(&reason);
                     self.end(peer_socket).await;
