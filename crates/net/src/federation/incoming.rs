@@ -5,7 +5,7 @@ use super::certificate::domain_verifier;
 use super::failure::S2sError;
 use super::inbound_stanzas::InboundStanzas;
 use super::limits::{
-    BURST_SECONDS, CLOSE_TIMEOUT, DRAIN_IDLE_TIMEOUT, DRAIN_TIMEOUT, NEGOTIATION_TIMEOUT,
+    CLOSE_TIMEOUT, DRAIN_IDLE_TIMEOUT, DRAIN_TIMEOUT, NEGOTIATION_TIMEOUT,
     PENDING_OUTPUT_BYTES_MAX, UNAUTHENTICATED_RATE, WRITE_BYTES, WRITE_TIMEOUT,
 };
 use super::rates::DomainRateLimit;
@@ -370,9 +370,7 @@ impl IncomingS2sConnection {
         });
         let Ok(domain) = BareJid::new(None, domain) else { return };
         if let Some(unauthenticated) = self.unauthenticated.take() {
-            let bytes = self.federation.settings.load().bytes_per_second_max;
-            let burst = bytes.saturating_mul(BURST_SECONDS);
-            self.rate = self.federation.rates.for_domain(domain.as_str(), (bytes, burst));
+            self.rate = self.federation.rates.for_domain(domain.as_str());
             unauthenticated.record_success(&domain, std::time::Instant::now());
         }
         self.federation.runtime.on_peer_connected(domain);

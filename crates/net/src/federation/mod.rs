@@ -94,6 +94,7 @@ impl FederationManager {
         limiter: AddressLimiter,
         runtime_handle: RuntimeHandle,
     ) -> Self {
+        let rates = DomainRateLimits::new(settings.bytes_per_second_max);
         Self {
             settings: ArcSwap::from_pointee(settings),
             tls: ArcSwap::from_pointee(tls),
@@ -103,7 +104,7 @@ impl FederationManager {
             resolver: S2sResolver::new(),
             links: Mutex::new(HashMap::new()),
             connections: S2sRegistry::default(),
-            rates: DomainRateLimits::default(),
+            rates,
             unreachable: unreachable::UnreachableDomains::default(),
             refused: refused::RefusedDomains::default(),
         }

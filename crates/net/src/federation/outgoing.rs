@@ -8,6 +8,7 @@ use super::inbound_stanzas::InboundStanzas;
 use super::limits::{
     ACK_REQUEST_INTERVAL, CLOSE_TIMEOUT, PENDING_OUTPUT_BYTES_MAX, WRITE_BYTES, WRITE_TIMEOUT,
 };
+use super::rates::DomainRateLimit;
 use super::registry::S2sRegistration;
 use super::trust::PeerTrust;
 use std::sync::Arc;
@@ -97,6 +98,9 @@ struct OutgoingS2sConnection<'a> {
     next_ack_request_at: Instant,
     /// The stanzas that the peer sends on this stream.
     inbound: InboundStanzas,
+    rate: Arc<DomainRateLimit>,
+    /// The peer has sent too fast, and is not read before this time.
+    throttled_until: Instant,
 }
 
 impl<'a> OutgoingS2sConnection<'a> {
@@ -126,6 +130,8 @@ impl<'a> OutgoingS2sConnection<'a> {
             ack_requested_for: 0,
             next_ack_request_at: Instant::now(),
             inbound,
+            rate: federation.rates.for_domain(handle.domain().as_str()),
+            throttled_until: Instant::now(),
         }
     }
 
@@ -166,7 +172,8 @@ impl<'a> OutgoingS2sConnection<'a> {
                 write_blocked_since.or(Some(Instant::now()))
             };
             let has_room = self.established.output.len() < WRITE_BYTES;
-            let is_read = self.established.output.len() < PENDING_OUTPUT_BYTES_MAX && !self.inbound.is_full();
+            let is_throttled = self.throttled_until > Instant::now();
+            let is_read = !is_throttled && self.established.output.len() < PENDING_OUTPUT_BYTES_MAX && !self.inbound.is_full();
             let buffer_if_read = is_read.then_some(&mut *buffer);
             tokio::select! {
                 command = commands.recv(), if has_room => {
@@ -177,6 +184,7 @@ impl<'a> OutgoingS2sConnection<'a> {
                 }
                 reason = trust.withdrawn() => return self.end_untrusted(reason).await,
                 () = sleep_until(self.next_ack_request_at), if needs_ack_request => {}
+                () = sleep_until(self.throttled_until), if is_throttled => {}
                 count = self.inbound.next_ack() => self.send_ack(count),
                 transferred = self.established.socket.read_or_write(&mut self.established.output, buffer_if_read) => {
                     let ended = match transferred {
@@ -252,6 +260,7 @@ impl<'a> OutgoingS2sConnection<'a> {
 
     /// Handles the peer's input. Returns the reason if the stream has ended.
     fn read(&mut self, mut input: &[u8]) -> Option<S2sError> {
+        self.throttled_until = Instant::now() + self.rate.consume(input.len());
         loop {
             match self.established.stream.receive(&mut input, &mut self.established.output) {
                 PeerStreamProgress::More => return None,

@@ -155,6 +155,7 @@ impl FederationManager {
     pub fn replace_settings(&self, settings: FederationSettings) {
         let settings = Arc::new(settings);
         let previous = self.settings.swap(Arc::clone(&settings));
+        self.rates.set_limit(settings.bytes_per_second_max);
         let before = &previous.streams.rules;
         let rules = &settings.streams.rules;
         if before != rules {

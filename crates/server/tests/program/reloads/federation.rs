@@ -100,3 +100,12 @@ fn reload_ends_the_streams_of_servers_that_are_no_longer_allowed() {
         fixture.reload(&fixture.text);
     }
 }
+
+#[test]
+fn reload_changes_the_rate_of_a_connected_server() {
+    let fixture = ReloadFixture::start();
+    // All connections of the domain share one rate, which this connection keeps alive.
+    let _connected = authenticated_stream(&fixture.server, &certified(&fixture), "");
+    fixture.reload(&with(&fixture.text, "federation.bytes_per_second_max", "1_000"));
+    assert!(many_messages_arrive_late(&fixture));
+}
