@@ -23,6 +23,7 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
             return None;
         };
         let mut values = BTreeMap::new();
+        let mut valid_entries = 0;
         for entry in &table.entries {
             reader.within(&entry.key, |reader| {
                 let Ok(domain) = stentor_xmpp::prepare_domainpart(&entry.key) else {
@@ -30,12 +31,15 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
                     reader.report(&entry.key_location, what, self.allowed());
                     return;
                 };
-                if let Some(value) = self.item.read(&entry.node, reader) {
-                    values.insert(domain.into_owned(), value);
+                let Some(value) = self.item.read(&entry.node, reader) else { return };
+                valid_entries += 1;
+                if values.insert(domain.to_string(), value).is_some() {
+                    let what = format!("is another spelling of {domain}, and replaces the earlier entry");
+                    reader.warn(&entry.key_location, what, "one entry per domain".to_owned());
                 }
             });
         }
-        (values.len() == table.entries.len()).then_some(values)
+        (valid_entries == table.entries.len()).then_some(values)
     }
 
     fn format_value(&self, values: &BTreeMap<String, T>) -> String {
@@ -44,5 +48,21 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
             .map(|(domain, value)| format!("{domain} = {}", self.item.format_value(value)))
             .collect();
         format!("{{{}}}", values.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::Config;
+
+    #[test]
+    fn two_spellings_of_a_domain_do_not_discard_the_table() {
+        let text = "[federation]\nservers = { 'a.example' = 'one', 'A.example' = 'one', 'b.example' = 'two' }\n\
+                    [[host]]\ndomain = 'example.org'\n";
+        let loaded = Config::parse(Path::new("/s.toml"), text, &[]).expect("valid");
+        assert_eq!(loaded.config.federation.servers.keys().collect::<Vec<_>>(), ["a.example", "b.example"]);
+        assert!(loaded.warnings.to_string().contains("another spelling of a.example"));
     }
 }

@@ -194,9 +194,18 @@ impl ConfigReader {
 
     /// Adds an error for the setting that is being read.
     pub(super) fn report(&mut self, location: &SourceLocation, message: String, allowed: String) {
+        self.add(DiagnosticSeverity::Error, location, message, allowed);
+    }
+
+    /// Adds a warning for the setting that is being read.
+    pub(super) fn warn(&mut self, location: &SourceLocation, message: String, allowed: String) {
+        self.add(DiagnosticSeverity::Warning, location, message, allowed);
+    }
+
+    fn add(&mut self, severity: DiagnosticSeverity, location: &SourceLocation, message: String, allowed: String) {
         let setting = self.current_setting();
         self.diagnostics.push(ConfigDiagnostic {
-            severity: DiagnosticSeverity::Error,
+            severity,
             location: location.clone(),
             setting,
             message,
