@@ -71,12 +71,28 @@ impl ComponentsConfig {
 impl Config {
     /// The host of a component: the one whose domain contains the component's, or else the first.
     pub fn host_of_component(&self, component: &str) -> &str {
-        let is_below = |host: &&str| component.strip_suffix(*host).is_some_and(|rest| rest.ends_with('.'));
+        let is_below = |host: &&str| is_subdomain(component, host);
         let mut hosts = self.hosts.iter().map(|host| host.domain.as_str());
         let first = hosts.clone().next().unwrap_or_default();
         let closest = hosts.by_ref().filter(is_below).max_by_key(|host| host.len());
         closest.unwrap_or(first)
     }
+
+    /// Withdraws the rights and delegations of components whose host differs from that in `running`. Components stay
+    /// until a restart, so removing a host would otherwise give its bridge access to the accounts of another host.
+    pub(super) fn withdraw_rights_of_moved_components(&mut self, running: &Self) {
+        for domain in running.components.domains() {
+            if self.host_of_component(domain) != running.host_of_component(domain) {
+                self.components.privileged.retain(|privileged| privileged != domain);
+                self.components.rights.remove(domain);
+                self.components.delegated.remove(domain);
+            }
+        }
+    }
+}
+
+fn is_subdomain(domain: &str, parent: &str) -> bool {
+    domain.strip_suffix(parent).is_some_and(|rest| rest.ends_with('.'))
 }
 
 const SECRETS: DomainMapRule<PathRule> = DomainMapRule {
@@ -143,8 +159,8 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
     }
     let known: BTreeSet<_> = components.domains().collect();
     let named = components.names.keys().cloned().collect();
-    let given = components.rights.keys().cloned().collect();
-    let delegated = components.delegated.keys().cloned().collect();
+    let given: Vec<String> = components.rights.keys().cloned().collect();
+    let delegated: Vec<String> = components.delegated.keys().cloned().collect();
     let counted = components.connections_max.keys().cloned().collect();
     for (name, domains) in [
         ("names", &named),
@@ -166,7 +182,32 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             reader.within(&setting, |reader| reader.report(&node.location, what, allowed));
         }
     }
+    for (name, domains) in [("privileged", &components.privileged), ("rights", &given), ("delegated", &delegated)] {
+        warn_of_missing_parents(config, name, domains, root, reader);
+    }
     delegated::check(config, root, reader);
+}
+
+/// Warns of the components in the setting `name` that get access to the first host only because they have no parent.
+fn warn_of_missing_parents(
+    config: &Config,
+    name: &str,
+    domains: &[String],
+    root: &ConfigTable,
+    reader: &mut ConfigReader,
+) {
+    let Some(node) = root.node(&["components", name]) else { return };
+    for domain in domains {
+        let host = config.host_of_component(domain);
+        if !host.is_empty() && !is_subdomain(domain, host) {
+            let what = format!(
+                "has {domain}, which is not a subdomain of a [[host]], so it gets access to the accounts of \
+                 the first host, {host}"
+            );
+            let allowed = "subdomains of the host whose accounts the component serves".to_owned();
+            reader.within(&format!("components.{name}"), |reader| reader.warn(&node.location, what, allowed));
+        }
+    }
 }
 
 const ACCESS: ChoiceRule<IqAccess> = ChoiceRule(&[
@@ -267,6 +308,28 @@ mod tests {
         check(&rights("roster = 'get', presence = 'roster'"), None);
         check(&rights("presence = 'roster'"), Some("without the right to read rosters"));
         check(&rights("roster = 'all'"), Some("is \"all\""));
+    }
+
+    #[test]
+    fn removing_a_host_gives_its_component_no_access_to_another() {
+        let parse = |more_hosts: &str| {
+            let text = format!(
+                "[components]\nsecrets = {{ 'irc.a.example' = 's', 'irc.b.example' = 's' }}\n\
+                 privileged = ['irc.a.example', 'irc.b.example']\n\
+                 rights = {{ 'irc.b.example' = {{ roster = 'get' }} }}\n\
+                 delegated = {{ 'irc.b.example' = ['urn:xmpp:mam:2'] }}\n\
+                 [[host]]\ndomain = 'a.example'\n{more_hosts}"
+            );
+            Config::parse(Path::new("/s.toml"), &text, &[]).expect("valid")
+        };
+        let running = parse("[[host]]\ndomain = 'b.example'\n");
+        let new = parse("");
+        let reloaded = running.config.reloaded(&new.config);
+        assert_eq!(reloaded.components.privileged, ["irc.a.example"]);
+        assert!(reloaded.components.rights.is_empty());
+        assert!(reloaded.components.delegated.is_empty());
+        assert!(!running.warnings.to_string().contains("the first host"));
+        assert!(new.warnings.to_string().contains("the first host, a.example"));
     }
 
     #[test]

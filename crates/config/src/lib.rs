@@ -264,6 +264,7 @@ impl Config {
     pub fn reloaded(&self, new: &Self) -> Self {
         let mut config = self.clone();
         SectionRule.apply(ReloadMode::Live, &mut config, &mut new.clone());
+        config.withdraw_rights_of_moved_components(self);
         if !self.has_uploads() {
             // The server has started without storage for uploads.
             for host in config.host_settings() {
