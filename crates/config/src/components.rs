@@ -182,7 +182,9 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             reader.within(&setting, |reader| reader.report(&node.location, what, allowed));
         }
     }
-    for (name, domains) in [("privileged", &components.privileged), ("rights", &given), ("delegated", &delegated)] {
+    for (name, domains) in
+        [("privileged", &components.privileged), ("rights", &given), ("delegated", &delegated)]
+    {
         warn_of_missing_parents(config, name, domains, root, reader);
     }
     delegated::check(config, root, reader);

@@ -202,7 +202,13 @@ impl ConfigReader {
         self.add(DiagnosticSeverity::Warning, location, message, allowed);
     }
 
-    fn add(&mut self, severity: DiagnosticSeverity, location: &SourceLocation, message: String, allowed: String) {
+    fn add(
+        &mut self,
+        severity: DiagnosticSeverity,
+        location: &SourceLocation,
+        message: String,
+        allowed: String,
+    ) {
         let setting = self.current_setting();
         self.diagnostics.push(ConfigDiagnostic {
             severity,

@@ -78,6 +78,12 @@ impl Operation for Unblock {
                 "{domain} is listed in the setting federation.blocked; remove it from the configuration"
             )));
         }
+        if let Some(parent) = blocked_parent(context, &domain) {
+            return Err(ControlError::refused(format!(
+                "{domain} would stay blocked, because the block of {parent} includes its subdomains; remove \
+                 that block first"
+            )));
+        }
         let unblock = |rules: &mut HostRules| {
             rules.blocked.remove(&domain);
             Ok(())
@@ -93,6 +99,17 @@ impl Operation for Unblock {
     fn format_output(&self, _: &Done) -> Vec<String> {
         vec![format!("{} is not blocked any more", self.domain)]
     }
+}
+
+/// A parent of this domain that a command or the settings have blocked.
+fn blocked_parent(context: &AdminContext, domain: &str) -> Option<String> {
+    let hosts = context.hosts();
+    let config = context.config();
+    let stored = hosts.domains.rules(HostRules::ALL).into_iter().flat_map(|rules| &rules.blocked);
+    let mut blocked = stored.chain(&config.federation.blocked);
+    blocked
+        .find(|parent| domain.strip_suffix(parent.as_str()).is_some_and(|rest| rest.ends_with('.')))
+        .cloned()
 }
 
 /// List the blocked servers and the block lists

@@ -5,8 +5,8 @@ use super::certificate::domain_verifier;
 use super::failure::S2sError;
 use super::inbound_stanzas::InboundStanzas;
 use super::limits::{
-    CLOSE_TIMEOUT, DRAIN_IDLE_TIMEOUT, DRAIN_TIMEOUT, NEGOTIATION_TIMEOUT,
-    PENDING_OUTPUT_BYTES_MAX, UNAUTHENTICATED_RATE, WRITE_BYTES, WRITE_TIMEOUT,
+    CLOSE_TIMEOUT, DRAIN_IDLE_TIMEOUT, DRAIN_TIMEOUT, NEGOTIATION_TIMEOUT, PENDING_OUTPUT_BYTES_MAX,
+    UNAUTHENTICATED_RATE, WRITE_BYTES, WRITE_TIMEOUT,
 };
 use super::rates::DomainRateLimit;
 use super::registry::{IncomingS2sCommand, S2sRegistration};

@@ -173,7 +173,9 @@ impl<'a> OutgoingS2sConnection<'a> {
             };
             let has_room = self.established.output.len() < WRITE_BYTES;
             let is_throttled = self.throttled_until > Instant::now();
-            let is_read = !is_throttled && self.established.output.len() < PENDING_OUTPUT_BYTES_MAX && !self.inbound.is_full();
+            let is_read = !is_throttled
+                && self.established.output.len() < PENDING_OUTPUT_BYTES_MAX
+                && !self.inbound.is_full();
             let buffer_if_read = is_read.then_some(&mut *buffer);
             tokio::select! {
                 command = commands.recv(), if has_room => {

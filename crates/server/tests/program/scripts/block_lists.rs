@@ -121,6 +121,8 @@ fn server_is_blocked_at_run_time() {
     let server = with_queues(server.kill_and_restart());
     assert!(!is_welcome(&server));
     assert_contains(&run(&server, "s2s blocked").unwrap(), DOMAIN);
+    run(&server, &format!("s2s block rooms.{DOMAIN}")).unwrap();
+    assert_contains(&run(&server, &format!("s2s unblock rooms.{DOMAIN}")).unwrap_err(), "would stay blocked");
     run(&server, &format!("s2s unblock {DOMAIN}")).unwrap();
     wait_for("the block ends", || is_welcome(&server));
 }
