@@ -220,6 +220,18 @@ mod tests {
         }
     }
 
+    /// The top of the template has the reason. A subquery for one value is no join, so it may use `=`.
+    #[test]
+    fn no_table_is_joined_by_plain_equality_of_owners() {
+        for alias in ["l", "r", "w", "z"] {
+            let comparison = format!(" {alias}.owner = ");
+            let subquery = format!("(SELECT {alias}.");
+            for line in TEMPLATE.lines().filter(|line| line.contains(&comparison)) {
+                assert!(line.contains(&format!("{comparison}ANY (")) || line.contains(&subquery), "{line}");
+            }
+        }
+    }
+
     #[test]
     fn appending_one_message_needs_two_inserts() {
         let shape = StatementShape { is_scalar: true, has_appended: true, ..StatementShape::default() };

@@ -4,6 +4,9 @@
 -- `statement.rs` makes what a batch needs of it. What stands between `--[ group` and `--]` is only for batches that have
 -- such rows. A part's name in braces is its rows: of arrays that are unnested together, or the only one; `ix` is the
 -- owner's place in the batch. `usual` is for statements without the group `rare`.
+--
+-- A table is joined by `owner = ANY (ARRAY[…])`, which means the same as `=`. But `=` could serve a merge join, so the
+-- planner would also consider reading the whole index, and would do that if the table was empty when it was analysed.
 WITH lane AS (
     UPDATE lanes
     SET number = $3::bigint,
@@ -19,14 +22,14 @@ WITH lane AS (
             SELECT NULL::integer WHERE false
 --[ appended
             UNION ALL
-            SELECT t.ix FROM {tails} JOIN owners w ON w.owner = t.owner WHERE w.tail >= t.first_id
+            SELECT t.ix FROM {tails} JOIN owners w ON w.owner = ANY (ARRAY[t.owner]) WHERE w.tail >= t.first_id
 --]
 --[ rare
             UNION ALL
-            SELECT x.ix FROM {erased} JOIN owners w ON w.owner = x.owner WHERE w.tail >= x.first_id
+            SELECT x.ix FROM {erased} JOIN owners w ON w.owner = ANY (ARRAY[x.owner]) WHERE w.tail >= x.first_id
             UNION ALL
             SELECT g.ix FROM {guards}
-            LEFT JOIN records r ON r.owner = g.owner AND r.collection = g.collection AND r.key = g.key
+            LEFT JOIN records r ON r.owner = ANY (ARRAY[g.owner]) AND r.collection = g.collection AND r.key = g.key
             WHERE coalesce(r.version, 0) <> g.version
 --]
         )
@@ -36,7 +39,9 @@ WITH lane AS (
 --[ appended
 --[ usual
         -- An entry below the floor of an erased log needs the whole statement, with which the batch is sent again.
-        AND NOT EXISTS (SELECT 1 FROM {tails} JOIN erasures z ON z.owner = t.owner WHERE z.below > t.first_id)
+        AND NOT EXISTS (
+            SELECT 1 FROM {tails} JOIN erasures z ON z.owner = ANY (ARRAY[t.owner]) WHERE z.below > t.first_id
+        )
 --]
 --]
     -- With the sender of an offer, all followers are refused (`Batch::orphans`).
@@ -80,34 +85,35 @@ WITH lane AS (
 --[ removed
 , entries_removed AS (
     DELETE FROM log l USING {removed}
-    WHERE l.owner = a.owner AND l.id = a.id AND a.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    WHERE l.owner = ANY (ARRAY[a.owner]) AND l.id = a.id AND a.ix <> ALL ((SELECT refused FROM lane)::integer[])
 --[ rare
         -- Erased entries are left to `entries_erased`: a statement can change a row only once.
-        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = a.owner AND z.below > l.id)
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = ANY (ARRAY[a.owner]) AND z.below > l.id)
 --]
 )
 --]
 --[ trimmed
 , entries_trimmed AS (
     DELETE FROM log l USING {trimmed}
-    WHERE l.owner = b.owner AND l.id >= b.id AND l.id <= b.last AND b.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    WHERE l.owner = ANY (ARRAY[b.owner]) AND l.id >= b.id AND l.id <= b.last
+        AND b.ix <> ALL ((SELECT refused FROM lane)::integer[])
 --[ rare
-        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = b.owner AND z.below > l.id)
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = ANY (ARRAY[b.owner]) AND z.below > l.id)
 --]
 )
 --]
 --[ deleted
 , records_deleted AS (
     DELETE FROM records r USING {deleted}
-    WHERE r.owner = d.owner AND r.collection = d.collection AND r.key = d.key
+    WHERE r.owner = ANY (ARRAY[d.owner]) AND r.collection = d.collection AND r.key = d.key
         AND d.ix <> ALL ((SELECT refused FROM lane)::integer[])
 )
 --]
 --[ rare
 , entries_amended AS (
     UPDATE log l SET value = m.value FROM {amended}
-    WHERE l.owner = m.owner AND l.id = m.id AND m.ix <> ALL ((SELECT refused FROM lane)::integer[])
-        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = m.owner AND z.below > m.id)
+    WHERE l.owner = ANY (ARRAY[m.owner]) AND l.id = m.id AND m.ix <> ALL ((SELECT refused FROM lane)::integer[])
+        AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = ANY (ARRAY[m.owner]) AND z.below > m.id)
 )
 -- Deleted before in the same batch, so that the version is known.
 , records_replaced AS (
@@ -125,8 +131,8 @@ WITH lane AS (
 )
 , records_erased AS (
     DELETE FROM records r USING {erased}
-    WHERE r.owner = x.owner AND x.ix <> ALL ((SELECT refused FROM lane)::integer[]) AND NOT EXISTS (
-        SELECT 1 FROM {replaced} WHERE q.owner = r.owner AND q.collection = r.collection AND q.key = r.key
+    WHERE r.owner = ANY (ARRAY[x.owner]) AND x.ix <> ALL ((SELECT refused FROM lane)::integer[]) AND NOT EXISTS (
+        SELECT 1 FROM {replaced} WHERE q.owner = x.owner AND q.collection = r.collection AND q.key = r.key
     )
 )
 -- The new floors of erased logs: below the newest entries, and not above any new one. Zero if no entry is left.
@@ -145,19 +151,19 @@ WITH lane AS (
 )
 , entries_erased AS (
     DELETE FROM log l USING floors f
-    WHERE l.owner = f.owner AND l.id >= f.below
-        AND NOT EXISTS (SELECT 1 FROM {entries} WHERE e.owner = l.owner AND e.id = l.id)
+    WHERE l.owner = ANY (ARRAY[f.owner]) AND l.id >= f.below
+        AND NOT EXISTS (SELECT 1 FROM {entries} WHERE e.owner = f.owner AND e.id = l.id)
 )
 , erasures_marked AS (
     INSERT INTO erasures (owner, below) SELECT f.owner, f.below FROM floors f WHERE f.below > 0
     ON CONFLICT (owner) DO UPDATE SET below = excluded.below
 )
 , erasures_ended AS (
-    DELETE FROM erasures z USING floors f WHERE z.owner = f.owner AND f.below = 0
+    DELETE FROM erasures z USING floors f WHERE z.owner = ANY (ARRAY[f.owner]) AND f.below = 0
 )
 , owners_gone AS (
     DELETE FROM owners w USING {erased}
-    WHERE w.owner = x.owner AND NOT x.is_kept AND x.ix <> ALL ((SELECT refused FROM lane)::integer[])
+    WHERE w.owner = ANY (ARRAY[x.owner]) AND NOT x.is_kept AND x.ix <> ALL ((SELECT refused FROM lane)::integer[])
 )
 --]
 SELECT fenced, conflict FROM lane
