@@ -184,7 +184,8 @@ impl PepView<'_> {
 pub(crate) type ItemChanges = Vec<(Box<str>, Option<Box<str>>)>;
 
 impl PepView<'_> {
-    /// Changes several items of a node at once. `items` are all that the node has.
+    /// Changes several items of a node at once. `items` are all that the node has. If the result exceeds its
+    /// `max_items`, that option is raised. Otherwise the next publication would evict the excess.
     pub(crate) fn change_items(
         &mut self,
         request: &IqRequest<'_>,
@@ -214,6 +215,7 @@ impl PepView<'_> {
             };
             changed.push((id, item));
         }
+        node.config.make_room_for(node.count);
         self.usage.check_bytes(before.unwrap_or(0), node.bytes)?;
         self.put_node(name, before, &node);
         for (id, item) in changed {

@@ -10,7 +10,7 @@ use crate::pubsub::model::{NAME_MAX, NodeAffiliation, NodeConfig, NodeHost, Node
 use crate::transfer::{ExportStage, invalid_address};
 use stentor_engine::Collection;
 use stentor_transfer::TransferRecord;
-use stentor_xmpp::Jid;
+use stentor_xmpp::{Jid, ns};
 
 /// The nodes without their items.
 pub(crate) const EXPORTED_NODES: ExportStage =
@@ -75,6 +75,10 @@ impl PepView<'_> {
                 let at = self.now;
                 let node = self.imported_node(&given.node)?;
                 let item = node.import_item(at, given)?;
+                // The rooms of an old list join those of the node, whose limit did not apply to them.
+                if given.node == ns::BOOKMARKS && node.config.make_room_for(node.count) {
+                    notes.push("the node has more bookmarks than max_items, so that is changed to max".to_owned());
+                }
                 let expiry = node.config.expiry();
                 self.out.put(ITEMS, item::key(&given.node, &given.id), item.to_json());
                 if let Some(expiry) = expiry {

@@ -149,6 +149,17 @@ impl NodeConfig {
         }
     }
 
+    /// Lets the node keep as many items as possible, if it would not keep `count`. Returns true if that was so.
+    pub(crate) fn make_room_for(&mut self, count: u32) -> bool {
+        let is_too_small = count > self.items_max();
+        if is_too_small {
+            // The values are among those in the table of options.
+            let _ = self.set(NodeHost::Account, "persist_items", &["1".to_owned()]);
+            let _ = self.set(NodeHost::Account, "max_items", &[MAX.to_owned()]);
+        }
+        is_too_small
+    }
+
     /// True if subscribers are notified of items that were removed to make room (7.1.2.5).
     pub(crate) fn retracts_oldest(&self) -> bool {
         self.notifies_retract() && self.value("publish_node_full") == "retract-oldest"

@@ -70,3 +70,24 @@ fn bookmark_keeps_the_settings_of_its_client() {
         check(&mut scenario, "get", "<storage xmlns='storage:bookmarks'/>", Ok(&list));
     }
 }
+
+#[test]
+fn bookmark_list_makes_room_in_a_small_node() {
+    let mut scenario = Scenario::online(&[A]);
+    let pubsub = |scenario: &mut Scenario, kind: &str, content: &str| {
+        let payload = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{content}</pubsub>");
+        scenario.sends(A, &format!("<iq type='{kind}' id='1'>{payload}</iq>"));
+        let got = scenario.take(A).concat();
+        assert!(got.contains("type='result'"), "{got}");
+        got
+    };
+    let node = "urn:xmpp:bookmarks:1";
+    let form = "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#max_items'><value>2</value></field></x>";
+    pubsub(&mut scenario, "set", &format!("<create node='{node}'/><configure>{form}</configure>"));
+    let rooms = "<conference jid='a@c.example'/><conference jid='b@c.example'/><conference jid='c@c.example'/>";
+    check(&mut scenario, "set", &format!("<storage xmlns='storage:bookmarks'>{rooms}</storage>"), Ok(""));
+    let item = format!("<item id='d@c.example'><conference xmlns='{node}'/></item>");
+    pubsub(&mut scenario, "set", &format!("<publish node='{node}'>{item}</publish>"));
+    let got = pubsub(&mut scenario, "get", &format!("<items node='{node}'/>"));
+    assert_eq!(got.matches("<item ").count(), 4, "{got}");
+}
