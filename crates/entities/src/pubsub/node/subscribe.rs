@@ -4,7 +4,7 @@ use super::ServiceNode;
 use super::requests::NodeRequest;
 use super::subscribers::{NodeSubscription, default_options};
 use crate::pubsub::model::{AccessModel, NodeAffiliation, PubSubError, event};
-use crate::pubsub::service::{AUTHORIZATION, command_stage};
+use crate::pubsub::service::{AUTHORIZATION, command_stage, command_warning};
 use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::{Effects, Now};
@@ -179,13 +179,13 @@ impl ServiceNode {
                 "Only {PENDING_MAX} requests are sent at once. Approve or deny them, then run the \
                  command again."
             );
-            ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(&text).build()
+            command_warning(&text)
         });
         for form in forms.iter() {
             self.send_reliably(request.now, owner, form, effects);
         }
         let session = self.hosts.command_session_id(request.stanza.payload().as_ref());
-        Ok(IqResponse::Payload(command_stage(&session, "completed", note.as_ref())))
+        Ok(IqResponse::Payload(command_stage(&session, "completed", note.as_slice())))
     }
 
     /// The form with which an owner approves or denies a request.

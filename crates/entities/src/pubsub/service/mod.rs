@@ -25,7 +25,7 @@ use batch::ServiceBatch;
 pub(crate) use creation::NODE_COUNTS;
 use creation::PendingCreations;
 use expiry::ExpiryScheduler;
-pub(crate) use pending::{AUTHORIZATION, command_stage, is_command};
+pub(crate) use pending::{AUTHORIZATION, command_stage, command_warning, is_command};
 use requests::NodeServiceRequest;
 pub(crate) use requests::names_node;
 use std::sync::Arc;

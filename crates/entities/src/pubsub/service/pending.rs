@@ -7,6 +7,7 @@ use super::user_relations::{UserRelations, owned_nodes};
 use crate::pubsub::model::{PubSubError, address};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
+use crate::stanza::xep_0059_paging::{count_fitting, entry_size};
 use crate::xep_0115_caps::with_features;
 use stentor_engine::{Effects, EntityEvent, EntityKey};
 use stentor_xml::{Element, ElementBuilder};
@@ -39,26 +40,35 @@ pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element>
     Some(with_features(query, [ns::COMMANDS, ns::DATA_FORMS]).build())
 }
 
-/// One stage of the command, with a form to fill in or a note, if there is one.
-pub(crate) fn command_stage(session: &str, status: &str, form: Option<&Element>) -> Element {
+/// One stage of the command, with its notes and its form.
+pub(crate) fn command_stage(session: &str, status: &str, children: &[Element]) -> Element {
     let command = ElementBuilder::new("command", ns::COMMANDS).attr("node", GET_PENDING);
     let command = command.attr("sessionid", session).attr("status", status);
-    form.into_iter().map(Element::root).fold(command, ElementBuilder::child).build()
+    children.iter().map(Element::root).fold(command, ElementBuilder::child).build()
 }
 
-/// The form that lists the nodes of an owner.
-pub(super) fn form(session: &str, own: &UserRelations) -> Result<Element, StanzaError> {
+/// A note that warns the user of the command.
+pub(crate) fn command_warning(text: &str) -> Element {
+    ElementBuilder::new("note", ns::COMMANDS).attr("type", "warn").text(text).build()
+}
+
+/// The form that lists the nodes of an owner. `has_more` is true if `own` is only the first page of their relations.
+/// A form has no pages, so an owner whose nodes cannot all be listed enters a name instead.
+pub(super) fn form(session: &str, own: &UserRelations, has_more: bool) -> Result<Element, StanzaError> {
     let nodes: Vec<&str> = owned_nodes(own).collect();
+    let sizes = nodes.iter().map(|&node| entry_size(&[node]));
+    let node_form = |kind: &str, options: &[&str]| {
+        let field = FormField { options, is_required: true, ..FormField::new("pubsub#node", kind, "Node") };
+        forms::write("form", AUTHORIZATION, [field])
+    };
+    if has_more || count_fitting(sizes) < nodes.len() {
+        let warning = command_warning("You have too many nodes for a list. Enter the name of a node that you own.");
+        return Ok(command_stage(session, "executing", &[warning, node_form("text-single", &[])]));
+    }
     if nodes.is_empty() {
         return Err(PubSubError::Forbidden.into());
     }
-    let field = FormField {
-        options: &nodes,
-        is_required: true,
-        ..FormField::new("pubsub#node", "list-single", "Node")
-    };
-    let form = forms::write("form", AUTHORIZATION, [field]);
-    Ok(command_stage(session, "executing", Some(&form)))
+    Ok(command_stage(session, "executing", &[node_form("list-single", nodes.as_slice())]))
 }
 
 impl NodeService {
@@ -78,7 +88,7 @@ impl NodeService {
             return Ok(IqResponse::Payload(command_stage(
                 &self.hosts.command_session_id(Some(payload)),
                 "canceled",
-                None,
+                &[],
             )));
         }
         let Some(form) = form else { return self.look_up(stanza, payload, effects) };

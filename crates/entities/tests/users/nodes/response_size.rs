@@ -110,3 +110,17 @@ fn affiliations_with_long_addresses_come_in_pages() {
         bounded_response(&mut scenario, home, &info);
     }
 }
+
+#[test]
+fn owner_of_too_many_nodes_for_a_form_enters_a_name() {
+    let mut scenario = online_scenario();
+    for number in 0..300 {
+        let create = format!("<create node='{number}{}'/>", ampersands(330));
+        assert_eq!(set(&mut scenario, HAMLET, "", &create), [empty_result(HAMLET)]);
+    }
+    let command = format!("<command xmlns='http://jabber.org/protocol/commands' node='{NS}#get-pending'/>");
+    scenario.sends(HAMLET, &format!("<iq type='set' id='1' to='{SERVICE}'>{command}</iq>"));
+    let got = scenario.take(HAMLET).concat();
+    assert!(got.len() <= RESPONSE_BYTES_MAX, "{} bytes", got.len());
+    assert!(got.contains("<note type='warn'>") && got.contains("type='text-single'"), "{got}");
+}
