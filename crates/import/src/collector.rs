@@ -136,14 +136,23 @@ impl<'a> ImportCollector<'a> {
             TransferRecord::Item(item) if item.node == OLD_BOOKMARKS => {
                 self.derive_bookmarks(owner, &item.xml)
             }
-            TransferRecord::Settings { node, .. }
-            | TransferRecord::Affiliation { node, .. }
-            | TransferRecord::Subscription { node, .. }
-                if node == OLD_BOOKMARKS =>
-            {
+            TransferRecord::Settings { node, .. } if node == OLD_BOOKMARKS => {
+                self.report_changed(
+                    owner,
+                    "personal nodes: storage:bookmarks is made from the bookmarks, so it is private and has default \
+                     settings",
+                );
                 Ok(())
             }
             TransferRecord::Affiliation { jid, .. } if is_account && jid == owner.to_string() => Ok(()),
+            TransferRecord::Affiliation { node, jid, .. } | TransferRecord::Subscription { node, jid, .. }
+                if node == OLD_BOOKMARKS =>
+            {
+                self.report_omitted(
+                    format!("{owner} {jid:.200}"),
+                    "affiliations and subscriptions of storage:bookmarks: only the account's own clients get this node",
+                )
+            }
             record => self.put(owner, record, PiecePlacement { position, ..PiecePlacement::default() }),
         }
     }
@@ -407,5 +416,28 @@ impl<'a> ImportCollector<'a> {
         }
         self.spool.record_absent()?;
         Ok((self.spool, self.report.into_inner()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_records_of_the_old_bookmarks_node_are_reported() {
+        let progress = |_: u64| {};
+        let collector = ImportCollector::new(&progress, None).unwrap();
+        let owner = TransferOwner::Account("juliet@example.org".to_owned());
+        let settings = TransferRecord::Settings { node: OLD_BOOKMARKS.to_owned(), fields: BTreeMap::new() };
+        let subscription = TransferRecord::Subscription {
+            node: OLD_BOOKMARKS.to_owned(),
+            jid: "romeo@example.org".to_owned(),
+            is_pending: false,
+            is_paused: false,
+        };
+        collector.add(&owner, settings).unwrap();
+        collector.add(&owner, subscription).unwrap();
+        let report = collector.report.borrow();
+        assert_eq!((report.changed.len(), report.left_out.len()), (1, 1));
     }
 }
