@@ -53,23 +53,31 @@ impl Operation for Create {
         let default = send_request(context, &self.jid, IqType::Get, default).await?;
         let known: Vec<_> = response_items(&default)
             .flat_map(ElementRef::children)
-            .filter_map(|field| field.attribute("var"))
+            .filter_map(|field| Some((field.attribute("var")?, field.attribute("type").unwrap_or_default())))
             .collect();
         let field = |option: &'_ SettingAssignment| {
             let short_name = option.name.strip_prefix("pubsub#").unwrap_or(option.name.as_str());
-            let name = known.iter().find(|known| known.strip_prefix("pubsub#") == Some(short_name));
-            name.copied().ok_or_else(|| {
+            let found = known.iter().find(|(name, _)| name.strip_prefix("pubsub#") == Some(short_name));
+            found.copied().ok_or_else(|| {
                 ControlError::refused(format!(
                     "a node has no option {}; check the spelling against XEP-0060",
                     option.name
                 ))
             })
         };
-        let names = self.options.iter().map(field).collect::<OperationResult<Vec<_>>>()?;
-        let fields = names.into_iter().zip(&self.options);
-        let fields = fields.map(|(name, option)| FormField {
+        // A repeated option adds a value to a list, and replaces any other value.
+        let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
+        for option in &self.options {
+            let (name, kind) = field(option)?;
+            let values = values_by_name.entry(name).or_default();
+            if !kind.ends_with("-multi") {
+                values.clear();
+            }
+            values.push(&option.value);
+        }
+        let fields = values_by_name.into_iter().map(|(name, values)| FormField {
             name,
-            values: vec![&option.value],
+            values,
             ..FormField::default()
         });
         let form = forms::write("submit", &format!("{}#node_config", ns::PUBSUB), fields);

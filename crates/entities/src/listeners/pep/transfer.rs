@@ -77,7 +77,9 @@ impl PepView<'_> {
                 let item = node.import_item(at, given)?;
                 // The rooms of an old list join those of the node, whose limit did not apply to them.
                 if given.node == ns::BOOKMARKS && node.config.make_room_for(node.count) {
-                    notes.push("the node has more bookmarks than max_items, so that is changed to max".to_owned());
+                    notes.push(
+                        "the node has more bookmarks than max_items, so that is changed to max".to_owned(),
+                    );
                 }
                 let expiry = node.config.expiry();
                 self.out.put(ITEMS, item::key(&given.node, &given.id), item.to_json());

@@ -62,7 +62,8 @@ pub(super) fn form(session: &str, own: &UserRelations, has_more: bool) -> Result
         forms::write("form", AUTHORIZATION, [field])
     };
     if has_more || count_fitting(sizes) < nodes.len() {
-        let warning = command_warning("You have too many nodes for a list. Enter the name of a node that you own.");
+        let warning =
+            command_warning("You have too many nodes for a list. Enter the name of a node that you own.");
         return Ok(command_stage(session, "executing", &[warning, node_form("text-single", &[])]));
     }
     if nodes.is_empty() {

@@ -107,7 +107,9 @@ impl NodeService {
             .and_then(action_element)
         {
             Some(verb) => Ok(relations_element(verb.name(), &own, page.max)),
-            None => pending::form(&self.hosts.command_session_id(payload.as_ref()), &own, own.len() > page.max),
+            None => {
+                pending::form(&self.hosts.command_session_id(payload.as_ref()), &own, own.len() > page.max)
+            }
         };
         self.hosts.respond(&stanza, iq_response.map(IqResponse::Payload), effects);
     }

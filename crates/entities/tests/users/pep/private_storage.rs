@@ -82,9 +82,11 @@ fn bookmark_list_makes_room_in_a_small_node() {
         got
     };
     let node = "urn:xmpp:bookmarks:1";
-    let form = "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#max_items'><value>2</value></field></x>";
+    let form =
+        "<x xmlns='jabber:x:data' type='submit'><field var='pubsub#max_items'><value>2</value></field></x>";
     pubsub(&mut scenario, "set", &format!("<create node='{node}'/><configure>{form}</configure>"));
-    let rooms = "<conference jid='a@c.example'/><conference jid='b@c.example'/><conference jid='c@c.example'/>";
+    let rooms =
+        "<conference jid='a@c.example'/><conference jid='b@c.example'/><conference jid='c@c.example'/>";
     check(&mut scenario, "set", &format!("<storage xmlns='storage:bookmarks'>{rooms}</storage>"), Ok(""));
     let item = format!("<item id='d@c.example'><conference xmlns='{node}'/></item>");
     pubsub(&mut scenario, "set", &format!("<publish node='{node}'>{item}</publish>"));

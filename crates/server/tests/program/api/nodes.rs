@@ -68,6 +68,21 @@ fn nodes_of_a_disabled_account_are_managed_but_it_cannot_publish() {
 }
 
 #[test]
+fn repeated_option_of_a_new_node_makes_a_list() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let options = ["roster_groups_allowed=Family", "roster_groups_allowed=Friends", "title=Old", "title=New"];
+    api.call("node.create", json!({ "jid": JULIET, "node": "news", "options": options }));
+    let xml = format!(
+        "<iq type='get' id='c' to='{SERVICE}'><pubsub xmlns='{PUBSUB}#owner'><configure node='news'/></pubsub></iq>"
+    );
+    let form = api.call("stanza.send", json!({ "from": JULIET, "xml": xml })).to_string();
+    assert!(form.contains("<value>Family</value><value>Friends</value>"), "{form}");
+    assert!(form.contains("<value>New</value>"), "{form}");
+    api.stop();
+}
+
+#[test]
 fn unsubscribing_an_account_includes_its_devices() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
