@@ -15,7 +15,7 @@ use crate::pubsub::model::{NAME_MAX, NodeRecord, event};
 use crate::stanza::xep_0203_delay;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, and_then, query_then};
 use std::collections::BTreeSet;
-use stentor_engine::QueryResult;
+use stentor_engine::{QueryResult, StoreQuery};
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, Stanza, ns};
 
 /// If an account has more nodes than this, only those that a client wants are read.
@@ -104,6 +104,28 @@ fn last_items_request(client: Jid, nodes: &[&str], includes_subscribed: bool) ->
     Stanza::iq(IqType::Get, REQUEST_ID).with_from(client).with(&wanted.to_element())
 }
 
+/// The store query for the newest item of a node that has items. If the last published item was removed, it reads all.
+pub(super) fn query_last(name: &str, node: &NodeRecord) -> StoreQuery {
+    match &node.last {
+        Some(last) => item::query(name, last),
+        None => item::query_all(name, node.count),
+    }
+}
+
+/// Parses the result of [`query_last`]. `None` if the item has expired at the time `unix`.
+pub(super) fn parse_last(
+    name: &str,
+    node: &NodeRecord,
+    query_result: Option<QueryResult>,
+    unix: u64,
+) -> Option<(Box<str>, ItemRecord)> {
+    let found = match node.last.clone() {
+        Some(last) => item::parse_item(query_result.as_ref()).map(|item| (last, item)),
+        None => item::parse_items(name, query_result).pop(),
+    };
+    found.filter(|(_, item)| !node.config.has_expired(item, unix))
+}
+
 /// Responds with the last items of these nodes, for a client that has come online.
 pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     if account.usage.nodes == 0 {
@@ -141,21 +163,11 @@ pub(crate) fn handle_last_items(account: &mut PepView<'_>, request: &IqRequest<'
                 && node.config.sends_last_on_presence()
                 && account.check_access(node, request.from).is_ok()
         });
-        let last = |(name, node): &(Box<str>, NodeRecord)| match &node.last {
-            Some(last) => item::query(name, last),
-            None => item::query_all(name, node.count),
-        };
-        let queries = nodes.iter().map(last).collect();
+        let queries = nodes.iter().map(|(name, node)| query_last(name, node)).collect();
         let next =
             move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
                 for ((name, node), query_result) in nodes.into_iter().zip(query_result) {
-                    let found = match node.last.clone() {
-                        Some(last) => item::parse_item(Some(&query_result)).map(|item| (last, item)),
-                        None => item::parse_items(&name, Some(query_result)).pop(),
-                    };
-                    if let Some((id, item)) =
-                        found.filter(|(_, item)| !node.config.has_expired(item, request.now.unix))
-                    {
+                    if let Some((id, item)) = parse_last(&name, &node, Some(query_result), request.now.unix) {
                         let last = account.last_item_notification(&name, &node, &id, &item);
                         account.send_copy(&last, request.from.clone());
                     }

@@ -1,8 +1,9 @@
 //! Subscriptions to a node (XEP-0060 6.1, 6.2). They are for people who do not see the owner's presence, and for clients
 //! that do not say in their capabilities what they want. Others get notifications without one (XEP-0163 4.1).
 
+use super::last_items::{parse_last, query_last};
 use super::{PepView, node_name, with_node};
-use crate::pubsub::model::{PubSubError, event, item};
+use crate::pubsub::model::{PubSubError, event};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then};
 use std::collections::BTreeSet;
 use stentor_engine::QueryResult;
@@ -47,17 +48,16 @@ pub(crate) fn subscribe(request: &IqRequest<'_>, verb: Xml<'_>) -> HandlerResult
         let payload = payload.attr("jid", who.as_str()).attr("subscription", state).build();
         // XEP-0163 4.3.4: a new subscriber gets the last item.
         let sends_last = is_new && node.config.sends_last_on_subscription();
-        let last = if sends_last { node.last.clone() } else { None };
-        let Some(last) = last else {
+        if !sends_last || node.count == 0 {
             return Ok(HandlerResponse::Payload(payload));
-        };
-        let queries = vec![item::query(&name, &last)];
+        }
+        let queries = vec![query_last(&name, &node)];
         let next =
             move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
-                let item = item::parse_item(query_result.first())
-                    .filter(|item| !node.config.has_expired(item, request.now.unix));
-                if let Some(item) = item {
-                    let stanza = account.last_item_notification(&name, &node, &last, &item);
+                if let Some((id, item)) =
+                    parse_last(&name, &node, query_result.into_iter().next(), request.now.unix)
+                {
+                    let stanza = account.last_item_notification(&name, &node, &id, &item);
                     account.send_last_to_subscriber(&who, &name, &stanza);
                 }
                 Ok(HandlerResponse::Payload(payload))

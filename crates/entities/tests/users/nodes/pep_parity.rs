@@ -1,6 +1,6 @@
 //! An account's nodes respond like the nodes of the service.
 
-use super::{HAMLET, HOMES, NODE, creates_at, online_scenario, requests_at};
+use super::{HAMLET, HOMES, HORATIO, NODE, creates_at, entry, online_scenario, publishes_at, requests_at};
 
 /// 8.9.2.4
 #[test]
@@ -39,5 +39,21 @@ fn two_items_are_refused_with_the_limit() {
             got.contains("<bad-request ") && got.contains("one item") && !got.contains("item-required"),
             "{got}"
         );
+    }
+}
+
+#[test]
+fn new_subscriber_gets_the_newest_remaining_item() {
+    for home in HOMES {
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[("max_items", "10"), ("access_model", "open")]);
+        for id in ["a", "b", "c"] {
+            publishes_at(&mut scenario, home, id, id, &[]);
+        }
+        let retract = format!("<retract node='{NODE}'><item id='c'/></retract>");
+        requests_at(&mut scenario, (HAMLET, home), "set", "", &retract);
+        let subscribe = format!("<subscribe node='{NODE}' jid='horatio@a.example'/>");
+        let got = requests_at(&mut scenario, (HORATIO, home), "set", "", &subscribe);
+        assert!(got.contains(&entry("b")) && !got.contains(&entry("a")), "{home}: {got}");
     }
 }
