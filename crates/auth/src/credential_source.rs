@@ -7,14 +7,10 @@ use std::sync::LazyLock;
 
 use stentor_xmpp::BareJid;
 
-use crate::{AuthBackendError, Credential, KnownClient};
+use crate::{AuthBackendError, Credential};
 
 /// A future that resolves to the result of a credential lookup.
 pub type CredentialFuture = Pin<Box<dyn Future<Output = Result<CredentialLookup, AuthBackendError>> + Send>>;
-
-/// A future that resolves to the stored data of a client installation, if there is any.
-pub type KnownClientFuture =
-    Pin<Box<dyn Future<Output = Result<Option<KnownClient>, AuthBackendError>> + Send>>;
 
 /// The result of a credential lookup. All variants take the same work, and the exchange continues in the same way, so
 /// the timing does not reveal whether an account exists.
@@ -85,9 +81,4 @@ pub trait CredentialSource: Send + Sync {
     /// The future must own everything that it needs, because it can outlive the borrow of `self`. An error means a
     /// server failure, never a missing account.
     fn credential(&self, account: &BareJid) -> CredentialFuture;
-
-    /// Looks up the stored data of a client installation. The default implementation finds none.
-    fn client(&self, _account: &BareJid, _id: &str) -> KnownClientFuture {
-        Box::pin(async { Ok(None) })
-    }
 }

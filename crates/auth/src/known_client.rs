@@ -118,6 +118,15 @@ impl KnownClient {
         TokenVerdict::Invalid
     }
 
+    /// The tokens that have neither expired nor been revoked. `credential` is the digest of the account's credential
+    /// ([`Credential::digest`]). Without it, the tokens of an earlier password count too.
+    pub fn valid_tokens(&self, now: u64, credential: Option<&str>) -> impl Iterator<Item = &TokenRecord> {
+        let is_valid = move |token: &&TokenRecord| {
+            token.ends > now && credential.is_none_or(|digest| *token.credential == *digest)
+        };
+        [&self.current, &self.new].into_iter().flatten().filter(is_valid)
+    }
+
     /// Records a login with the token that has this number. Older tokens become invalid (XEP-0484 3.5).
     pub fn record_token_use(&mut self, number: &str) {
         if self.new.as_ref().is_some_and(|new| *new.number == *number) {

@@ -52,7 +52,7 @@ pub use channel_binding::{ChannelBindingType, ChannelBindings, tls_server_end_po
 pub use component::ComponentSecret;
 pub use credential::{Credential, CredentialError, Iterations, Salts, ServerSecret};
 pub use credential_source::{
-    CredentialFuture, CredentialLookup, CredentialSource, DecoyCredential, KnownClientFuture,
+    CredentialFuture, CredentialLookup, CredentialSource, DecoyCredential,
 };
 pub use dialback::DialbackSecret;
 pub use exchange::{SaslExchange, SaslStep, legacy_spelling};

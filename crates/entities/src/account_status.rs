@@ -21,6 +21,11 @@ pub(crate) struct AccountGeneration {
     pub since: u64,
 }
 
+/// The store queries for the records that change when an account's generation ends, or its name gets a new account.
+pub fn generation_queries() -> [StoreQuery; 2] {
+    [GENERATION, "created"].map(|key| StoreQuery::Record { collection: STATE, key: key.into() })
+}
+
 /// Whether an account can be used.
 #[derive(Clone, Copy, Debug)]
 pub struct AccountStatus {

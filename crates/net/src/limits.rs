@@ -111,6 +111,11 @@ pub const BOSH_ADDRESS_MAX: usize = 512;
 pub const WEBSOCKET_PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long accepting pauses when the process has no file descriptor left.
 pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The age from which a login is also checked for a revocation before it asks for a resource, and not only afterwards. A
+/// client that continues at once saves that store query.
+pub const LOGIN_RECHECK_AGE: Duration = Duration::from_secs(1);
+/// How long the store may take for that check. The session handles no timers meanwhile, so it needs its own limit.
+pub const LOGIN_RECHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 const _: () = assert!(OUTPUT_HIGH_WATER_BYTES < OUTPUT_BYTES_MAX);
 const _: () = assert!(PAIR_FAILURES_MAX < FAILURES_MAX);

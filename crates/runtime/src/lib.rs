@@ -46,7 +46,7 @@ mod timers;
 
 pub use backlog::is_behind;
 pub use calls::CallHandler;
-pub use credentials::StoreCredentials;
+pub use credentials::{AccessVersion, LoginRecords, StoreCredentials};
 pub use federation::{PeerDialer, RemoteDomainHandle};
 pub use injected_bugs::injected_bug;
 pub use local::{

@@ -1,6 +1,6 @@
 //! Loading a user, and how it responds while the store cannot be read.
 
-use super::account::{AccountMetadata, CREDENTIALS, DISABLED, DisabledRecord};
+use super::account::{AccountMetadata, CREDENTIALS, DISABLED, DisabledRecord, REVOKED_SESSIONS};
 use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
 use super::contacts::RosterItem;
 use super::messages::DELIVERED_RECORD;
@@ -128,7 +128,7 @@ impl User {
                 self.delivery.recover_tail(tail);
                 self.delivery.recover_unsettled(&log_records, !log.is_empty());
                 self.load_roster(&roster);
-                self.load_state(&state);
+                self.load_state(&state, effects);
                 self.delivery.recover_history(&seen);
                 self.delivery.recover_dedup_keys(&sent);
                 self.load_streams(now, &streams, effects);
@@ -160,7 +160,7 @@ impl User {
         self.roster.shrink();
     }
 
-    fn load_state(&mut self, records: &[StoredRecord]) {
+    fn load_state(&mut self, records: &[StoredRecord], effects: &mut Effects) {
         for record in records {
             match &*record.key {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
@@ -174,6 +174,7 @@ impl User {
                     }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),
+                REVOKED_SESSIONS => self.recover_revoked_sessions(&record.value, effects),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {
                     let mut records = FEATURES.iter().flat_map(|feature| feature.records);

@@ -128,6 +128,8 @@ pub struct User {
     account: Option<AccountMetadata>,
     /// An operator has disabled the account.
     disabled: Option<Box<DisabledRecord>>,
+    /// In a cluster: the sessions that may not attach again.
+    revoked_sessions: Option<Box<account::RevokedSessions>>,
     /// Set if an operator has given the account a role (XEP-0133). The role may have ended.
     role: Option<Box<crate::account_status::RoleScope>>,
     /// Set if the account was imported, or is being imported.
@@ -202,6 +204,7 @@ impl Entity for User {
             host,
             account: None,
             disabled: None,
+            revoked_sessions: None,
             role: None,
             imported: None,
             receipts: None,

@@ -95,13 +95,15 @@ impl Session {
                 self.client_state.set_active(is_active);
                 self.begin_session(carbons, actor);
             }
-            ClientStreamAction::Bind { jid } => {
-                self.user = Some(EntityKey::User(jid.to_bare()));
-                self.record_bound_resource(&jid, actor);
+            ClientStreamAction::Bind { jid } => self.unless_revoked(actor, move |session, actor| {
+                session.user = Some(EntityKey::User(jid.to_bare()));
+                session.record_bound_resource(&jid, actor);
                 let resource = jid.resource().into();
-                self.request_session(AttachRequest::Bind(resource), actor);
+                session.request_session(AttachRequest::Bind(resource), actor);
+            }),
+            ClientStreamAction::Resume { previd, h } => {
+                self.unless_revoked(actor, move |session, actor| session.resume(&previd, StanzaCounter(h), actor))
             }
-            ClientStreamAction::Resume { previd, h } => self.resume(&previd, StanzaCounter(h), actor),
             ClientStreamAction::StartTls { host } => {
                 // RFC 6120 5.4.3.3: bytes that arrived without TLS after `<starttls/>` are ignored.
                 *rest = &[];
@@ -111,8 +113,10 @@ impl Session {
             ClientStreamAction::NeedCredentials { account } => self.lookup_credentials(account, actor),
             ClientStreamAction::Verify(check) => self.verify_password(check, actor),
             ClientStreamAction::CheckWithProvider(login) => self.check_with_provider(*login, actor),
-            ClientStreamAction::NeedClient { account, id } => self.find_client(account, &id, actor),
-            ClientStreamAction::RecordClient(login) => self.record_client(*login, actor),
+            ClientStreamAction::NeedClient { account, id } => self.find_client(account, id, actor),
+            ClientStreamAction::RecordClient(login) => {
+ self.unless_revoked(actor, move |session, actor| session.record_client(*login, actor))
+}
             ClientStreamAction::Authenticated { account, mechanism } => {
                 stentor_runtime::increment(RuntimeCounter::Authenticated, 1);
                 tracing::info!(%account, mechanism = mechanism.name(), address = %self.address, "authenticated");
@@ -121,6 +125,8 @@ impl Session {
                 }
                 if let Some(login) = &mut self.login {
                     login.mechanism = mechanism.name();
+                    // A guest may have tried the password of an account before.
+                    login.basis = login.basis.take().filter(|basis| basis.account == account);
                 }
                 self.rate = self.limits.user_rate(&account, uptime());
                 let user = EntityKey::User(account);
@@ -209,20 +215,19 @@ impl Session {
             self.postpone_login(PostponeReason::ServerError);
             return;
         }
-        let credentials = self.services.credentials.credential(&account);
-        let credentials = async move {
+        let records = self.services.runtime.login_records(&account, None);
+        let records = async move {
             if wait > Duration::ZERO {
                 tokio::time::sleep(wait).await;
             }
-            credentials.await
+            records.await
         };
-        let response = wrap_future::<_, Self>(credentials).map(|credentials, session, actor| {
-            if let Some(login) = &mut session.login {
-                login.credentials =
-                    credentials.as_ref().ok().map(|credentials| (account, credentials.clone()));
+        let response = wrap_future::<_, Self>(records).map(|records, session, actor| {
+            if let Ok(records) = &records {
+                session.set_login_basis(account, None, records);
             }
             if let Some(stream) = &mut session.stream {
-                stream.on_credentials(credentials, &mut session.output);
+                stream.on_credentials(records.map(|records| records.credential), &mut session.output);
             }
             session.continue_stream(actor);
         });

@@ -3,16 +3,16 @@
 
 use super::fair_queue::QueueTicket;
 use super::pump::uptime;
+use super::revocation::LoginBasis;
 use super::{ConnectionPhase, Session, token};
 use crate::limits::{RECHECK_DELAY_MIN, SERVER_WAIT_EXEMPTION_MIN, SERVER_WAIT_MAX, SLOW_LOGIN_THRESHOLD};
 use crate::transport::SessionTransport;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{self, Poll};
 use std::time::Duration;
-use stentor_auth::CredentialLookup;
 use stentor_runtime::LatencyMetric;
 use stentor_stream::StreamDeadline;
-use stentor_xmpp::{BareJid, StreamCondition};
+use stentor_xmpp::StreamCondition;
 
 /// The state of a session that has not logged in yet.
 pub(super) struct LoginProgress {
@@ -24,8 +24,8 @@ pub(super) struct LoginProgress {
     permit_wait: Option<Duration>,
     /// True while the stream waits for a response from the server.
     pub(super) is_response_pending: bool,
-    /// The credentials that were read for the last attempt, so that a new token needs no second read.
-    pub(super) credentials: Option<(BareJid, CredentialLookup)>,
+    /// The stored data that was read for the last attempt. A guest has none.
+    pub(super) basis: Option<LoginBasis>,
     /// The name of the mechanism by which the client has authenticated.
     pub(super) mechanism: &'static str,
 }
@@ -40,7 +40,7 @@ impl LoginProgress {
             handshake_started_at: Duration::ZERO,
             permit_wait: None,
             is_response_pending: false,
-            credentials: None,
+            basis: None,
             mechanism: "",
         })
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use stentor_auth::{AuthBackendError, CredentialLookup};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_runtime::LoginRecords;
 use stentor_runtime::protocol::InternalElement;
 use stentor_runtime::protocol::accounts::{
     BeginSession, BeginSessionResponse, DeviceLogin, DeviceLoginResponse, RecordBoundResource,
@@ -28,22 +29,18 @@ pub(super) struct ClientInstallation {
 impl Session {
     /// Looks up the stored data of a client that logs in by a token. A token cannot be guessed, so it works even while
     /// another device at the address tries an old password.
-    pub(super) fn find_client(&mut self, account: BareJid, id: &str, actor: &mut Context<Self>) {
+    pub(super) fn find_client(&mut self, account: BareJid, id: String, actor: &mut Context<Self>) {
         if let Some(unauthenticated) = &mut self.unauthenticated {
             unauthenticated.end_attempt();
         }
-        let credentials = &self.services.credentials;
-        let client = credentials.client(&account, id);
-        let credential = credentials.credential(&account);
+        let records = self.services.runtime.login_records(&account, Some(id.as_str()));
         let providers = &self.services.providers;
         let has_provider = providers.has_provider(account.domain());
         let provider = has_provider.then(|| (Arc::clone(providers), account.clone()));
         let lookup = async move {
-            let mut client = client.await?;
-            let credential = credential.await?;
-            if let Some(client) = &mut client {
-                let is_admitted = match (&credential, provider) {
-                    // The records are read one after the other, so the account may have been disabled in between.
+            let mut records = records.await?;
+            if let Some(client) = &mut records.client {
+                let is_admitted = match (&records.credential, provider) {
                     (CredentialLookup::Disabled(_), _) => false,
                     (_, Some((providers, account))) => providers.confirm(account, client.seen).await?,
                     (_, None) => true,
@@ -52,19 +49,16 @@ impl Session {
                     client.expire_tokens();
                 }
             }
-            let now = stentor_runtime::now().unix;
-            let credential = credential.into_account();
-            Ok(client.zip(credential).map(|(client, credential)| TokenLookup { client, credential, now }))
+            Ok(records)
         };
-        let on_lookup = move |lookup: Result<Option<TokenLookup>, AuthBackendError>, session: &mut Self| {
-            if let (Some(login), Ok(Some(lookup))) = (&mut session.login, &lookup) {
-                login.credentials = Some((account, CredentialLookup::Account(lookup.credential.clone())));
-            }
-            if has_provider && lookup.is_err() {
-                session.exempt_address();
+        let on_lookup = move |lookup: Result<LoginRecords, AuthBackendError>, session: &mut Self| {
+            match &lookup {
+                Ok(records) => session.set_login_basis(account, Some(id), records),
+                Err(_) if has_provider => session.exempt_address(),
+                Err(_) => {}
             }
             if let Some(stream) = &mut session.stream {
-                stream.on_client_lookup(lookup, &mut session.output);
+                stream.on_client_lookup(lookup.map(token_lookup), &mut session.output);
             }
         };
         self.await_response(has_provider.then_some(Duration::ZERO), lookup, actor, on_lookup);
@@ -76,19 +70,11 @@ impl Session {
         self.installation =
             Some(Box::new(ClientInstallation { id: login.id.clone(), resource: login.resource.clone() }));
         let services = Arc::clone(&self.services);
-        let credentials =
-            self.login.as_mut().and_then(|login| login.credentials.take_if(|(owner, _)| *owner == account));
+        let credential = match self.login.as_ref().and_then(|progress| progress.basis.as_ref()) {
+            Some(basis) if login.token.is_some() => basis.credential.clone().into_account(),
+            _ => None,
+        };
         let token_expiry = async move {
-            let credential = match (&login.token, credentials) {
-                (Some(_), Some((_, credentials))) => credentials.into_account(),
-                (Some(_), None) => services
-                    .credentials
-                    .credential(&account)
-                    .await
-                    .ok()
-                    .and_then(CredentialLookup::into_account),
-                (None, _) => None,
-            };
             let request = login_request(login, credential.map(|credential| credential.digest())).to_iq();
             let reply = services.runtime.request(EntityKey::User(account), EntityCommand::Request(request));
             let Ok(Some(CommandReply::Response(response))) =
@@ -156,6 +142,12 @@ impl Session {
         });
         actor.spawn(task);
     }
+}
+
+/// The data with which a token is checked. `None` if the account or the installation is unknown.
+fn token_lookup(records: LoginRecords) -> Option<TokenLookup> {
+    let now = stentor_runtime::now().unix;
+    Some(TokenLookup { client: records.client?, credential: records.credential.into_account()?, now })
 }
 
 /// Builds the request for the user entity. The token is valid only as long as `credential`.

@@ -15,6 +15,7 @@ mod providers;
 mod pump;
 mod reattach;
 mod register;
+mod revocation;
 mod services;
 mod stream_management;
 mod user;
@@ -34,7 +35,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
-use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey};
+use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, ToSession};
 use stentor_runtime::{SessionEndReason, SessionMessage};
 use stentor_stream::rfc_6455::WebSocketCodec;
 use stentor_stream::{ByteRateLimiter, ClientStream, ConnectionKind};
@@ -406,6 +407,9 @@ impl Handler<SessionMessage> for Session {
 
     fn handle(&mut self, message: SessionMessage, context: &mut Self::Context) {
         match message {
+            SessionMessage::User(grant @ (ToSession::Bound { .. } | ToSession::Resumed(_))) => {
+                self.on_session_granted(grant, context)
+            }
             SessionMessage::User(message) => self.on_user_message(message),
             SessionMessage::Timer(timer) => self.on_timer(timer),
             SessionMessage::Lost => self.disconnect_cleanly(),

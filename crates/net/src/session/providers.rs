@@ -23,14 +23,24 @@ impl Session {
             return;
         };
         let providers = Arc::clone(&self.services.providers);
-        let verdict = async move {
+        let services = Arc::clone(&self.services);
+        let admission = async move {
             if wait > Duration::ZERO {
                 tokio::time::sleep(wait).await;
             }
-            providers.verify(login).await
+            let account = providers.verify(login).await?;
+            // Read afterwards, because this login may have created the account, or ended its generation.
+            match services.runtime.login_records(&account, None).await {
+                Ok(records) => Ok((account, records)),
+                Err(_) => Err(SaslFailure::TemporaryAuthFailure),
+            }
         };
-        self.await_response(Some(wait), verdict, actor, |verdict, session| {
+        self.await_response(Some(wait), admission, actor, |admission, session| {
             session.end_if_blocked();
+            if let Ok((account, records)) = &admission {
+                session.set_login_basis(account.clone(), None, records);
+            }
+            let verdict = admission.map(|(account, _)| account);
             if verdict == Err(SaslFailure::TemporaryAuthFailure) {
                 session.exempt_address();
             }

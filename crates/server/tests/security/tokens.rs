@@ -14,6 +14,7 @@ pub(crate) const ROWS: &[SecurityCase] = &[
     ("S065 a token is its client's own, and ends with the password", tokens),
     ("S065 no token is taken in clear, or after a login", out_of_place),
     ("S065 removing a client ends a session whose resource it chose", own_resource),
+    ("S066 a login that is revoked before it binds gets no session", revoked_before_binding),
 ];
 
 const PHONE: &str = "d4565fa7-4d72-4749-b3d3-740edbf87770";
@@ -78,6 +79,8 @@ fn tokens(server: &CheckedServer) {
     let run_command =
         |arguments: &[&str]| assert!(server.command(arguments).status.success(), "{arguments:?}");
     run_command(&["user", "passwd", "s065@example.org", "--password", "new-4711"]);
+    let has_token = || server.run_json(&["client", "list", "s065@example.org"])[0]["has_token"].clone();
+    assert_eq!(has_token(), false);
     // 4.2.
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
     let token = by_password(server, "new-4711");
@@ -94,8 +97,46 @@ fn tokens(server: &CheckedServer) {
     let token = by_password(server, "new-4711");
     assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
     assert_refused(by_token(server, &removed_token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+    run_command(&["user", "disable", "s065@example.org"]);
+    run_command(&["user", "enable", "s065@example.org"]);
+    assert_eq!(has_token(), false);
     run_command(&["user", "remove", "s065@example.org"]);
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
+}
+
+fn revoked_before_binding(server: &CheckedServer) {
+    const JID: &str = "unbound@example.org";
+    let from = address("S066 unbound");
+    let run_command =
+        |arguments: &[&str]| assert!(server.command(arguments).status.success(), "{arguments:?}");
+    let assert_revoked = |mut client: TestClient, case: &str| {
+        client.send("<iq type='set' id='b'><bind xmlns='urn:ietf:params:xml:ns:xmpp-bind'/></iq>");
+        let end = client.read_until("</stream:error>");
+        assert!(end.contains("<reset") && !end.contains("<jid>"), "{case}: {end}");
+    };
+    run_command(&["user", "add", JID, "--password", PASSWORD]);
+    let revocations: [&[&[&str]]; 3] = [
+        &[&["user", "passwd", JID, "--password", PASSWORD]],
+        &[&["user", "disable", JID], &["user", "enable", JID]],
+        &[&["user", "remove", JID], &["user", "add", JID, "--password", PASSWORD]],
+    ];
+    for commands in revocations {
+        let client = TestClient::authenticated(server, from, JID);
+        for command in commands {
+            run_command(command);
+        }
+        assert_revoked(client, commands[0][1]);
+    }
+    let password = format!("\0unbound\0{PASSWORD}");
+    let success = log_in(server, "PLAIN", PHONE, REQUEST_TOKEN, |_| password.clone().into_bytes());
+    let token = attribute(success.rsplit_once("</success>").unwrap().0, "token").unwrap();
+    let proof = [b"unbound\0".as_slice(), &mac(token.as_bytes(), b"Initiator")].concat();
+    let (mut client, _) = TestClient::starttls(server, from, "example.org");
+    client.send(&authenticate("HT-SHA-256-NONE", &proof, PHONE, FAST));
+    client.read_until("</success>");
+    run_command(&["client", "remove", JID, "d4565fa7"]);
+    assert_revoked(client, "removed device");
+    TestClient::online(server, from, &format!("{JID}/later")).sync();
 }
 
 /// Monal names its installation in SASL2, and then binds in the way of RFC 6120.

@@ -50,9 +50,11 @@ impl User {
         while let Some(index) = self.resources.iter().position(|resource| scope.includes(resource.name())) {
             self.end_resource(now, index, Some(error.clone()), effects);
         }
-        if matches!(scope, AccessScope::Sessions(_))
-            || self.hosts.injected_bugs.is_enabled(InjectedBugs::KEEP_PUSH_AFTER_LOGOUT)
-        {
+        if matches!(scope, AccessScope::Sessions(_)) {
+            return;
+        }
+        self.revoke_other_sessions(effects);
+        if self.hosts.injected_bugs.is_enabled(InjectedBugs::KEEP_PUSH_AFTER_LOGOUT) {
             return;
         }
         self.emit(now, AccountFact::ClientsRemoved(&|resource| scope.includes(resource)), effects);

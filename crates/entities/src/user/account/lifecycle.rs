@@ -104,6 +104,9 @@ impl User {
             if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
         self.account = Some(AccountMetadata { created: now.unix, knows_services: true, previous_removed });
+        if previous_removed > 0 {
+            self.revoke_other_sessions(effects);
+        }
         self.delivery.begin_at(now.unix);
         self.roster.version = now.unix;
         self.put_roster_version(effects);

@@ -4,19 +4,19 @@
 //! or all of them ([`super::disabled`]).
 
 use super::access::AccessScope;
-use super::disabled;
+use super::{CREDENTIALS, disabled};
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
     RecordBoundResource,
 };
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::user::collection::CLIENTS;
+use crate::user::collection::{ACCOUNT, CLIENTS};
 use crate::user::feature::{IqTarget, ProtocolFeature};
-use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive, respond_with};
 use crate::user::{User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
-use stentor_auth::{KnownClient, TokenRecord};
+use stentor_auth::{Credential, KnownClient, TokenRecord};
 use stentor_engine::{Effects, FormatLevel, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
 
@@ -35,7 +35,7 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
         AccessRequest::EnableUnlessSuspended(_) => exclusive(disabled::enable_unless_suspended),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
         AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
-        AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(&records)),
+        AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(records)),
         access_request => exclusive(|_, _, _| {
             with_clients(|user, request, all, effects| {
                 change(user, request.now, access_request, &all, effects)
@@ -95,11 +95,18 @@ fn login(
     if user.disabled.is_some() {
         return Err(StanzaCondition::NotAllowed.into());
     }
-    let known = records.iter().find(|record| *record.key == *given.id);
-    if known.is_none() && records.len() >= CLIENTS_MAX {
-        evict_one(user, now, records, effects);
+    let record = records.iter().find(|record| *record.key == *given.id);
+    let known = record.and_then(|record| KnownClient::from_json(&record.value));
+    // The token may have been revoked since the session checked it. Then it must not earn a new one.
+    if let Some(number) = given.used.as_deref() {
+        let has_token = |client: &KnownClient| client.valid_tokens(now, None).any(|token| *token.number == *number);
+        if !known.as_ref().is_some_and(has_token) {
+            return Err(StanzaCondition::NotAuthorized.into());
+        }
     }
-    let known = known.and_then(|record| KnownClient::from_json(&record.value));
+    if record.is_none() && records.len() >= CLIENTS_MAX {
+        evict_one(user, now, given.credential.as_deref(), records, effects);
+    }
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
     client.software = given.software.map(Into::into);
@@ -126,10 +133,10 @@ fn login(
 }
 
 /// Makes room for another installation by evicting the least recently seen one. Removed installations go first,
-/// then unused ones.
-fn evict_one(user: &User, now: u64, records: &[StoredRecord], effects: &mut Effects) {
+/// then unused ones. `credential` is the digest of the account's credential, if it is known.
+fn evict_one(user: &User, now: u64, credential: Option<&str>, records: &[StoredRecord], effects: &mut Effects) {
     let is_in_use = |client: &KnownClient| {
-        [&client.current, &client.new].into_iter().flatten().any(|token| token.ends > now)
+        client.valid_tokens(now, credential).next().is_some()
             || user.resources.iter().any(|resource| belongs_to(resource.name(), client))
     };
     let clients =
@@ -203,15 +210,29 @@ pub(crate) fn removed_error() -> StreamError {
     StreamError::new(StreamCondition::NotAuthorized).with_text("this device was removed from the account")
 }
 
-fn list(records: &[StoredRecord]) -> HandlerResult {
-    let device = |record: &StoredRecord| {
-        let client = KnownClient::from_json(&record.value)?;
-        let token_ends = [&client.current, &client.new].into_iter().flatten().map(|token| token.ends).max();
-        let KnownClient { software, device, resource, since, seen, bound, .. } = client;
-        let chosen = bound.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
-        let id = record.key.to_string();
-        let resource = resource.into();
-        Some(DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen })
-    };
-    respond_with(&DeviceList { all: records.iter().filter_map(device).collect() })
+/// Lists the installations. Reads the account's credential first, because a new password revokes their tokens.
+fn list(records: Vec<StoredRecord>) -> HandlerResult {
+    let query = StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() };
+    let next: IqContinuation = Box::new(move |_, request, query_result, _| {
+        let [QueryResult::Record(account)] = query_result.as_slice() else {
+            return Err(StanzaCondition::InternalServerError.into());
+        };
+        let json = account.as_ref().and_then(|record| std::str::from_utf8(&record.value).ok());
+        let credential = json.and_then(|json| Credential::from_json(json).ok());
+        let digest = credential.map(|credential| credential.digest());
+        let devices = records.iter().filter_map(|record| describe(record, request.now.unix, digest.as_deref()));
+        respond_with(&DeviceList { all: devices.collect() })
+    });
+    Ok(HandlerResponse::Query(vec![query], next))
+}
+
+/// The installation in a record. `None` if it was removed.
+fn describe(record: &StoredRecord, now: u64, credential: Option<&str>) -> Option<DeviceInfo> {
+    let client = KnownClient::from_json(&record.value)?;
+    let token_ends = client.valid_tokens(now, credential).map(|token| token.ends).max();
+    let KnownClient { software, device, resource, since, seen, bound, .. } = client;
+    let chosen = bound.into_iter().map(|name| ChosenResource { resource: name.into() }).collect();
+    let id = record.key.to_string();
+    let resource = resource.into();
+    Some(DeviceInfo { id, software, device, resource, since, seen, token_ends, chosen })
 }

@@ -227,6 +227,9 @@ impl User {
         if self.account.is_none() || self.disabled.is_some() || handover.jid.to_bare() != self.jid {
             return refuse(StreamCondition::NotAuthorized);
         }
+        if self.is_session_revoked(&handover) {
+            return refuse(StreamCondition::Reset);
+        }
         let managed = handover.snapshot.management.as_ref();
         let ended_stream = managed.and_then(|managed| self.streams.get(&managed.stream));
         if ended_stream.is_some_and(|ended_stream| ended_stream.superseded_by > handover.attachment) {

@@ -4,6 +4,7 @@ mod attaching;
 mod logging_in;
 mod online;
 mod ordering;
+mod revoked;
 mod stream_management;
 mod superseded;
 mod taking_over;
