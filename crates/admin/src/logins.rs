@@ -47,6 +47,14 @@ enum LoginPrincipal {
     Account { jid: String, credential: String },
 }
 
+/// An account whose password was right. A login that is made from it ends with that password, also if the password
+/// has changed since the check.
+pub(crate) struct PasswordProof {
+    principal: LoginPrincipal,
+    /// When the check ended, in milliseconds since 1970 UTC.
+    at: u64,
+}
+
 /// When the login with this secret ends.
 fn parse_expiry(secret: &str) -> Option<u64> {
     secret.split_once('.')?.0.parse().ok()
@@ -59,18 +67,18 @@ fn record_name(kind: &str, secret: &str) -> Option<String> {
 }
 
 impl AdminContext {
-    /// Stores a login or a link, and deletes some expired ones. Returns its secret.
+    /// Stores a login or a link that `ends` at this time, and deletes some expired ones. Returns its secret.
     async fn store_login(
         &self,
         kind: &str,
         principal: LoginPrincipal,
         address: Option<IpAddr>,
-        milliseconds: u64,
+        ends: u64,
     ) -> OperationResult<String> {
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let now = Self::now();
-        let secret = format!("{}.{}", now + milliseconds, HEXLOWER.encode(&random));
+        let secret = format!("{ends}.{}", HEXLOWER.encode(&random));
         let name = record_name(kind, &secret).ok_or_else(ControlError::failed)?;
         let oldest = self.registry_records(kind, "", EXPIRED_LOGINS_BATCH_SIZE).await?;
         let valid = format!("{kind} {now:020}");
@@ -131,26 +139,53 @@ impl AdminContext {
         Ok(is_valid.then_some(jid))
     }
 
-    async fn account_principal(&self, jid: &BareJid) -> OperationResult<LoginPrincipal> {
-        Ok(LoginPrincipal::Account {
-            jid: jid.to_string(),
-            credential: self.credential_digest(jid).await?.unwrap_or_default(),
-        })
+    /// Checks a password like [`Self::verify_password`]. `None` if it is wrong.
+    pub(crate) async fn prove_password(
+        &self,
+        address: IpAddr,
+        jid: &BareJid,
+        password: &str,
+    ) -> OperationResult<Option<PasswordProof>> {
+        // Read first, so that the old password never gets the digest of a new one.
+        let known = self.credential_digest(jid).await?;
+        if !self.verify_password(address, jid, password).await? {
+            return Ok(None);
+        }
+        let credential = match known {
+            Some(credential) => credential,
+            // A login provider has created the account during the check.
+            None => self.credential_digest(jid).await?.unwrap_or_default(),
+        };
+        let principal = LoginPrincipal::Account { jid: jid.to_string(), credential };
+        Ok(Some(PasswordProof { principal, at: Self::now() }))
     }
 
-    /// Returns the secret of a new login to the account page, after [`Self::authenticate_owner`].
-    ///
-    /// # Errors
-    /// The format level is too low, the account has exceeded its rate limit, or the store has not responded.
-    pub async fn log_in_owner(&self, jid: &BareJid, peer: IpAddr) -> OperationResult<String> {
+    /// Returns the secret of a new login to the account page.
+    pub(crate) async fn store_owner_login(
+        &self,
+        jid: &BareJid,
+        proof: PasswordProof,
+        peer: IpAddr,
+    ) -> OperationResult<String> {
         let needed = FormatLevel::new(3);
         self.administration
             .level()
             .require(needed, "the page of an account")
             .map_err(ControlError::not_configured)?;
         self.quotas.rate_limits.admit_owner(jid, Instant::now())?;
-        let principal = self.account_principal(jid).await?;
-        self.store_login(OWNER, principal, Some(peer), OWNER_LOGIN_TTL.as_millis() as u64).await
+        self.store_login(OWNER, proof.principal, Some(peer), proof.at + OWNER_LOGIN_TTL.as_millis() as u64).await
+    }
+
+    /// The account of a valid login to the account page, and the network address from which it was admitted.
+    async fn find_owner_login(&self, secret: &str) -> OperationResult<Option<(BareJid, Option<IpAddr>)>> {
+        let Some(name) = record_name(OWNER, secret) else { return Ok(None) };
+        let Some(LoginRecord { holder, address, .. }) = self.registry_record(&name).await? else {
+            return Ok(None);
+        };
+        let Some(jid) = self.principal_account(&holder).await? else { return Ok(None) };
+        let issued_at = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
+        let is_valid = self.is_grant_valid(&jid, issued_at).await?;
+        Ok(is_valid.then_some((jid, address)))
     }
 
     /// The owner who is logged in with this secret, if that login is still valid.
@@ -162,16 +197,19 @@ impl AdminContext {
         secret: &str,
         peer: IpAddr,
     ) -> OperationResult<Option<AccountJid>> {
-        let Some(name) = record_name(OWNER, secret) else { return Ok(None) };
-        let Some(LoginRecord { holder, address, .. }) = self.registry_record(&name).await? else {
-            return Ok(None);
-        };
-        let Some(jid) = self.principal_account(&holder).await? else { return Ok(None) };
+        let Some((jid, address)) = self.find_owner_login(secret).await? else { return Ok(None) };
         self.quotas.rate_limits.admit_owner(&jid, Instant::now())?;
-        let issued_at = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
-        let is_valid = self.is_grant_valid(&jid, issued_at).await?
-            && (address == Some(peer) || self.admit_page_login(LoginPageKind::Account, &jid, peer).await?);
-        Ok(is_valid.then_some(AccountJid(jid)))
+        let is_admitted =
+            address == Some(peer) || self.admit_page_login(LoginPageKind::Account, &jid, peer).await?;
+        Ok(is_admitted.then_some(AccountJid(jid)))
+    }
+
+    /// True if this login to the account page has not ended. The call does not count against the rate limit.
+    ///
+    /// # Errors
+    /// The store has not responded.
+    pub async fn is_owner_login_valid(&self, secret: &str) -> OperationResult<bool> {
+        Ok(self.find_owner_login(secret).await?.is_some())
     }
 
     /// Ends a login to the page of an account, on all members.
@@ -184,7 +222,7 @@ impl AdminContext {
 
     /// Stores a link that logs in once with this token, and returns its secret.
     pub(crate) async fn store_login_link(&self, token: &str, milliseconds: u64) -> OperationResult<String> {
-        self.store_login(LINK, LoginPrincipal::Link(token.to_owned()), None, milliseconds).await
+        self.store_login(LINK, LoginPrincipal::Link(token.to_owned()), None, Self::now() + milliseconds).await
     }
 
     /// Consumes a link. Returns the secret of its login, or `None` if the link is not valid.
@@ -196,24 +234,48 @@ impl AdminContext {
         if self.caller_for_principal(&holder, Self::now()).await?.is_none() {
             return Ok(None);
         }
-        self.store_login(LOGIN, holder, None, LOGIN_TTL.as_millis() as u64).await.map(Some)
+        self.store_console_login(holder, None, Self::now()).await.map(Some)
     }
 
-    /// Returns the secret of a new login for a caller who has shown a token or a password.
+    async fn store_console_login(
+        &self,
+        principal: LoginPrincipal,
+        address: Option<IpAddr>,
+        issued_at: u64,
+    ) -> OperationResult<String> {
+        self.store_login(LOGIN, principal, address, issued_at + LOGIN_TTL.as_millis() as u64).await
+    }
+
+    /// Returns the secret of a new login to the console for an account.
+    pub(crate) async fn store_administrator_login(
+        &self,
+        proof: PasswordProof,
+        peer: IpAddr,
+    ) -> OperationResult<String> {
+        self.store_console_login(proof.principal, Some(peer), proof.at).await
+    }
+
+    /// Logs in to the console with an API token. Returns its holder and the login's secret, or `None` if the token is
+    /// not valid.
     ///
     /// # Errors
-    /// The store has not responded.
-    pub async fn log_in(&self, caller: &Caller, peer: IpAddr) -> OperationResult<String> {
-        let principal = match &caller.identity {
-            CallerIdentity::Token { id, .. } => LoginPrincipal::Token(id.clone()),
-            CallerIdentity::Account(jid) => self.account_principal(jid).await?,
-            CallerIdentity::Operator | CallerIdentity::Owner(_) | CallerIdentity::Script(_) => {
-                return Err(ControlError::forbidden(
-                    "the operator must log in with a link; `stentor console` prints one",
-                ));
-            }
-        };
-        self.store_login(LOGIN, principal, Some(peer), LOGIN_TTL.as_millis() as u64).await
+    /// Those of [`Self::authenticate_token`].
+    pub async fn log_in_by_token(&self, token: &str, peer: IpAddr) -> OperationResult<Option<(Caller, String)>> {
+        let Some(caller) = self.authenticate_token(token, peer).await? else { return Ok(None) };
+        let CallerIdentity::Token { id, .. } = &caller.identity else { return Ok(None) };
+        let secret = self.store_console_login(LoginPrincipal::Token(id.clone()), Some(peer), Self::now()).await?;
+        Ok(Some((caller, secret)))
+    }
+
+    /// Replaces a login to the console whose account has changed its second factor, which ends all its logins. Returns
+    /// the new secret. The new login still ends with the password of the old one.
+    ///
+    /// # Errors
+    /// The login has expired or was logged out, or the store has not responded.
+    pub async fn renew_login(&self, secret: &str, peer: IpAddr) -> OperationResult<String> {
+        let principal = self.take_login(LOGIN, secret).await?;
+        let principal = principal.ok_or_else(|| ControlError::forbidden("your login has ended; log in again"))?;
+        self.store_console_login(principal, Some(peer), Self::now()).await
     }
 
     /// The caller who is logged in with this secret. `None` if the login, its token or its account's role has ended.

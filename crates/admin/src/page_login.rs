@@ -26,42 +26,60 @@ impl LoginPageKind {
 }
 
 impl AdminContext {
-    /// Checks a login to the console by password. `None` if the password is wrong, or the account has no role in force.
+    /// Logs in to the console by password. Returns the caller and the login's secret. `None` if the password is wrong, or
+    /// the account has no role in force.
     ///
     /// # Errors
     /// The second factor or a script refuses the login, there were too many wrong passwords, or the store has not
     /// responded.
-    pub async fn authenticate_administrator(
+    pub async fn log_in_administrator(
         &self,
         address: IpAddr,
         jid: &BareJid,
         password: &str,
         code: &str,
-    ) -> OperationResult<Option<Caller>> {
-        if !self.verify_password(address, jid, password).await? {
-            return Ok(None);
-        }
+    ) -> OperationResult<Option<(Caller, String)>> {
+        let Some(proof) = self.prove_password(address, jid, password).await? else { return Ok(None) };
         let Some(caller) = self.caller_for_account(jid).await? else { return Ok(None) };
         // This comes first, so that a refused login does not use up a recovery code.
         if !self.admit_page_login(LoginPageKind::Console, jid, address).await? {
             return Ok(None);
         }
         self.check_second_factor(jid, code).await?;
-        Ok(Some(caller))
+        Ok(Some((caller, self.store_administrator_login(proof, address).await?)))
     }
 
-    /// Checks a login to the account page. False if the password is wrong, or the account is not active.
+    /// Logs in to the account page, and returns the login's secret. `None` if the password is wrong, or the account is not
+    /// active.
     ///
     /// # Errors
-    /// A script refuses the login, there were too many wrong passwords, or the store has not responded.
-    pub async fn authenticate_owner(
+    /// A script refuses the login, the format level is too low, a rate limit is exceeded, or the store has not responded.
+    pub async fn log_in_owner(
         &self,
         address: IpAddr,
         jid: &BareJid,
         password: &str,
-    ) -> OperationResult<bool> {
-        Ok(self.verify_password(address, jid, password).await?
-            && self.admit_page_login(LoginPageKind::Account, jid, address).await?)
+    ) -> OperationResult<Option<String>> {
+        let Some(proof) = self.prove_password(address, jid, password).await? else { return Ok(None) };
+        if !self.admit_page_login(LoginPageKind::Account, jid, address).await? {
+            return Ok(None);
+        }
+        self.store_owner_login(jid, proof, address).await.map(Some)
+    }
+
+    /// Returns the secret of a new login for an owner who has just set this password on the account page. `None` if it
+    /// has changed again.
+    ///
+    /// # Errors
+    /// A rate limit is exceeded, or the store has not responded.
+    pub async fn renew_owner_login(
+        &self,
+        address: IpAddr,
+        jid: &BareJid,
+        password: &str,
+    ) -> OperationResult<Option<String>> {
+        let Some(proof) = self.prove_password(address, jid, password).await? else { return Ok(None) };
+        self.store_owner_login(jid, proof, address).await.map(Some)
     }
 
     /// Applies the rules of all logins. False if the account is not active. A script's refusal is an error with its text.

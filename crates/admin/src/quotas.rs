@@ -126,9 +126,14 @@ impl AdminContext {
             .rate_limits
             .admit(text, address, Instant::now())
             .map_err(ControlError::too_many_requests)?;
-        let caller = self.token_with_secret(text).await?.and_then(|token| self.caller_for_token(token));
+        let caller = self.caller_for_secret(text).await?;
         self.quotas.rate_limits.record_token_check(text, address, caller.is_some(), Instant::now());
         Ok(caller)
+    }
+
+    /// The holder of the token with this secret text, without any rate limit. `None` if the token is not valid.
+    pub(crate) async fn caller_for_secret(&self, text: &str) -> OperationResult<Option<Caller>> {
+        Ok(self.token_with_secret(text).await?.and_then(|token| self.caller_for_token(token)))
     }
 }
 

@@ -137,9 +137,7 @@ async fn submit(
     };
     let bytes_max = entry.map_or(LOGIN_BYTES_MAX, |entry| entry.metadata.input_bytes_max);
     let values = read_form(request, body, bytes_max, Some(&console_request.caller)).await?;
-    if !login.is_valid_csrf_token(values.get("_proof")) {
-        return Err(cross_site_error());
-    }
+    login.check_form(context, request, &values).await?;
     match entry {
         Some(entry) => Ok(outcome_response(
             console_request,

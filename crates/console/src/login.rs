@@ -13,7 +13,7 @@ use stentor_admin::listener::client_address;
 use stentor_admin::{AdminContext, Caller, ControlError, OperationResult};
 use subtle::ConstantTimeEq as _;
 
-use crate::guard::{cookie, read_form, with_cookie};
+use crate::guard::{cookie, cross_site_error, read_form, with_cookie};
 use crate::humanize::sentence;
 use crate::layout::{error_status, redirect, render_document};
 use crate::limits::{LOGIN_BYTES_MAX, STORE_TIMEOUT};
@@ -48,6 +48,19 @@ impl ConsoleLogin {
 
     pub(crate) fn is_valid_csrf_token(&self, value: &str) -> bool {
         self.csrf_token().as_bytes().ct_eq(value.as_bytes()).into()
+    }
+
+    /// Checks a form that has arrived: its CSRF token, and that the login has not ended while the browser was sending it.
+    pub(crate) async fn check_form(
+        &self,
+        context: &AdminContext,
+        request: &HttpRequest,
+        values: &FormValues,
+    ) -> OperationResult<()> {
+        if !self.is_valid_csrf_token(values.get("_proof")) || Self::from_request(context, request).await?.is_none() {
+            return Err(cross_site_error());
+        }
+        Ok(())
     }
 
     pub(crate) async fn log_out(
@@ -116,23 +129,23 @@ async fn log_in(
         return Ok(secret);
     }
     let account = AccountJid::from_typed(values.get("address"), &context.first_host());
-    let (caller, message) = match (values.get("token").trim(), account) {
+    let (login, message) = match (values.get("token").trim(), account) {
         ("", Some(account)) => (
             context
-                .authenticate_administrator(peer, &account, values.get("password"), values.get("code").trim())
+                .log_in_administrator(peer, &account, values.get("password"), values.get("code").trim())
                 .await?,
             "the address or the password is wrong, or the account is not an administrator",
         ),
         ("", None) => (None, "enter the full address, such as juliet@example.org"),
         (token, _) => (
-            context.authenticate_token(token, peer).await?,
+            context.log_in_by_token(token, peer).await?,
             "this token is wrong, has expired, or was revoked. Run “stentor token create” on the \
              server to get a new one",
         ),
     };
-    let caller = caller.ok_or_else(|| ControlError::forbidden(message))?;
+    let (caller, secret) = login.ok_or_else(|| ControlError::forbidden(message))?;
     tracing::info!(address = %peer, by = %caller.identity, "somebody logged in to the console");
-    context.log_in(&caller, peer).await
+    Ok(secret)
 }
 
 /// The login page with the reason why nobody is logged in.

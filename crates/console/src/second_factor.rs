@@ -8,7 +8,7 @@ use stentor_admin::listener::client_address;
 use stentor_admin::second_factor::new_secret;
 use stentor_admin::{AdminContext, CallerIdentity, ControlError, OperationResult, qr};
 
-use crate::guard::{cross_site_error, read_form};
+use crate::guard::read_form;
 use crate::humanize::{count, sentence};
 use crate::layout::{error_status, render_in_layout};
 use crate::limits::LOGIN_BYTES_MAX;
@@ -68,9 +68,7 @@ pub(crate) async fn handle_request(
         return Ok(render_in_layout(console_request, StatusCode::OK, &page));
     };
     let values = read_form(request, body, LOGIN_BYTES_MAX, None).await?;
-    if !login.is_valid_csrf_token(values.get("_proof")) {
-        return Err(cross_site_error());
-    }
+    login.check_form(context, request, &values).await?;
     let recovery_codes = match submit(context, &account, &values).await {
         Ok(recovery_codes) => recovery_codes,
         Err(error) => {
@@ -89,8 +87,7 @@ pub(crate) async fn handle_request(
         });
     }
     // A new or removed factor ends all logins of the account, so this browser gets a new one.
-    let secret = context.log_in(&login.caller, client_address(request, context)).await?;
-    context.log_out(&login.secret).await?;
+    let secret = context.renew_login(&login.secret, client_address(request, context)).await?;
     let new_login = ConsoleLogin { caller: login.caller.clone(), secret };
     let mut console_request = console_request.clone();
     console_request.csrf_token = new_login.csrf_token();

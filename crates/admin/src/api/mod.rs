@@ -6,6 +6,7 @@ mod events;
 mod lists;
 mod openapi;
 
+use std::pin::pin;
 use std::sync::LazyLock;
 
 use actix_web::http::header::{
@@ -13,6 +14,7 @@ use actix_web::http::header::{
 };
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use futures_util::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -120,7 +122,7 @@ async fn run_operation(
     caller.require_role(&entry.metadata)?;
     let caller = context.admit(caller)?;
     refuse_parameters_in_query(request.query_string(), entry)?;
-    let input = input(request, body, entry, &caller).await?;
+    let input = authorized_input(request, body, entry, &caller, context).await?;
     let context = context.clone();
     // The operation continues if the client disconnects.
     let task = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
@@ -131,6 +133,11 @@ async fn run_operation(
 }
 
 async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<Caller, ApiError> {
+    let caller = context.authenticate_token(bearer_token(request)?, client_address(request, context)).await?;
+    caller.ok_or_else(invalid_token_error)
+}
+
+fn bearer_token(request: &HttpRequest) -> Result<&str, ApiError> {
     let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = header
         .and_then(|value| value.split_once(' '))
@@ -140,14 +147,29 @@ async fn authenticate(request: &HttpRequest, context: &AdminContext) -> Result<C
             "send an API token in the header `Authorization: Bearer`; `stentor token create` creates one";
         return Err(ApiError::new(401, "unauthorized", message));
     };
-    let caller = context.authenticate_token(text.trim(), client_address(request, context)).await?;
-    caller.ok_or_else(|| {
-        ApiError::new(
-            401,
-            "unauthorized",
-            "the token is wrong, has expired, or was revoked; `stentor token create` creates a new one",
-        )
-    })
+    Ok(text.trim())
+}
+
+fn invalid_token_error() -> ApiError {
+    let message = "the token is wrong, has expired, or was revoked; `stentor token create` creates a new one";
+    ApiError::new(401, "unauthorized", message)
+}
+
+/// Reads the input. If the body has not arrived yet, checks afterwards that the token was not revoked meanwhile.
+async fn authorized_input(
+    request: &HttpRequest,
+    body: web::Payload,
+    entry: &OperationEntry,
+    caller: &Caller,
+    context: &AdminContext,
+) -> Result<Value, ApiError> {
+    let mut reading = pin!(input(request, body, entry, caller));
+    if let Some(result) = reading.as_mut().now_or_never() {
+        return result;
+    }
+    let fields = reading.await?;
+    context.caller_for_secret(bearer_token(request)?).await?.ok_or_else(invalid_token_error)?;
+    Ok(fields)
 }
 
 /// Refuses a query string that names a parameter of the operation, which would run without it: `?dry_run=true` would

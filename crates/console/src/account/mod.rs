@@ -89,7 +89,8 @@ async fn handle_authenticated(
     let owner = AccountOwnerRequest::new(context, page_layout, peer, jid, secret);
     let Some(action) = action else { return owner.show(request.query_string()).await };
     let values = read_form(request, body, ACCOUNT_FORM_BYTES_MAX, None).await?;
-    if !owner.login.is_valid_csrf_token(values.get("_proof")) {
+    // The login may have ended while the browser was sending the form.
+    if !owner.login.is_valid_csrf_token(values.get("_proof")) || !context.is_owner_login_valid(secret).await? {
         return Err(cross_site_error());
     }
     owner.handle_form(action, &values).await
@@ -104,9 +105,9 @@ async fn log_in(
     password: &str,
 ) -> OperationResult<HttpResponse> {
     if let Some(jid) = AccountJid::from_typed(address, page_layout.domain().as_deref().unwrap_or_default()) {
-        match context.authenticate_owner(peer, &jid, password).await {
-            Ok(true) => return Ok(with_login(redirect("./"), &context.log_in_owner(&jid, peer).await?)),
-            Ok(false) => {}
+        match context.log_in_owner(peer, &jid, password).await {
+            Ok(Some(secret)) => return Ok(with_login(redirect("./"), &secret)),
+            Ok(None) => {}
             Err(error) => return script_refusal(page_layout, error, address),
         }
     }

@@ -265,7 +265,7 @@ impl<'a> AccountOwnerRequest<'a> {
             Err(error) if error.http_status() == 422 => return Ok(Err("refused-password")),
             changed => changed?,
         };
-        let secret = self.context.log_in_owner(&self.jid, self.peer).await?;
+        let secret = self.context.renew_owner_login(self.peer, &self.jid, new).await?.unwrap_or_default();
         Ok(Ok(with_login(redirect("./?password-changed"), &secret)))
     }
 }

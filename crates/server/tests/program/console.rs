@@ -1,9 +1,12 @@
 //! The console. A browser walks through it in `cluster-tests`.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+
 use stentor_admin::second_factor::code;
 use stentor_admin::{AdminContext, AdminRole, Caller, CallerIdentity, OPERATIONS, OperationEffect};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
-use stentor_testkit::client::{TestClient, send_iq};
+use stentor_testkit::client::{TIMEOUT, TestClient, send_iq};
 use stentor_testkit::mock_service::MockService;
 
 use crate::console_client::{ConsoleFixture, ConsoleLogin, JULIET, OWN_SITE, between, encoded, exchange};
@@ -384,5 +387,32 @@ fn token_outlasts_the_link_that_created_it() {
             .lines()
             .any(|line| line.contains("backend") && line.ends_with("never"))
     );
+    console.stop(&[]);
+}
+
+#[test]
+fn form_fails_if_the_password_changes_before_it_has_arrived() {
+    let console = ConsoleFixture::start();
+    console.run(&format!("admin grant {JULIET} --role administer"), "");
+    let credentials = format!("address={JULIET}&password={}", encoded(PASSWORD));
+    let login = console.log_in("/console/login", &credentials).expect("a login");
+    let form = format!("_proof={}&jid={JULIET}", login.csrf_token);
+    let head = format!(
+        "POST /console/do/user.enable HTTP/1.1\r\nConnection: close\r\nHost: example.org\r\n{OWN_SITE}\
+         Cookie: {}\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n",
+        login.cookie,
+        form.len()
+    );
+    let mut stream = TcpStream::connect(console.address).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.write_all(head.as_bytes()).unwrap();
+    assert!(console.is_logged_in(&login));
+    console.run(&format!("user passwd {JULIET} --password another-password"), "");
+    stream.write_all(form.as_bytes()).unwrap();
+    let lines = BufReader::new(stream).lines().map_while(Result::ok);
+    let response: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    // A very slow server may check the head only after the change.
+    let is_logged_out = response.iter().any(|line| line == "location: /console/login");
+    assert!(response[0].starts_with("HTTP/1.1 403") || is_logged_out, "{response:?}");
     console.stop(&[]);
 }

@@ -265,6 +265,18 @@ fn audit_log_has_each_change_but_no_secret() {
 }
 
 #[test]
+fn request_fails_if_its_token_is_revoked_before_its_body_arrives() {
+    let api = ApiFixture::start(&[]);
+    let whole = request(&api.token, "user.list", "", "{}");
+    let mut stream = connect(api.address);
+    stream.write_all(whole.strip_suffix("{}").unwrap().as_bytes()).unwrap();
+    assert_eq!(api.send_raw(&whole).0, 200);
+    api.run(&format!("token revoke {}", &api.token[8..20]));
+    assert_eq!(exchange(stream, "{}").0, 401);
+    api.stop();
+}
+
+#[test]
 fn token_ends_by_revocation_or_with_its_domain() {
     let api = ApiFixture::start(&[]);
     let status = |token: &str| api.call_with_token(token, "user.list", &json!({})).0;
