@@ -32,6 +32,7 @@ mod member_requests;
 mod members;
 mod memory;
 mod metrics;
+mod names;
 mod passwords;
 mod placement;
 mod preload;

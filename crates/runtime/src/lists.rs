@@ -51,14 +51,6 @@ impl RuntimeHandle {
         let after = after.map(|jid| list.position(RowOwner::from(&EntityKey::User(jid))));
         Ok(self.shared.index_page(list, after, limit).await?.into_iter().map(|entry| entry.owner).collect())
     }
-
-    /// True if a reader could confuse the name with that of an account of the same host (UTS 39).
-    ///
-    /// # Errors
-    /// The store could not be read.
-    pub async fn has_lookalike(&self, jid: &BareJid) -> Result<bool, StoreError> {
-        Ok(!self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty())
-    }
 }
 
 #[cfg(test)]

@@ -99,6 +99,7 @@ pub use export_format::StoreSecret;
 pub use format::{FormatLevelError, StoreFormat, check_members};
 pub use memory::{MemoryBackend, MemoryStore};
 pub use outage::OutageLogger;
+pub use owner_index::skeleton::digest as skeleton_digest;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
 pub use readers::ReadStrategy;
 pub use register::{ClusterRegister, LaneId, SharedStore};

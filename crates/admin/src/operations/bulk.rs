@@ -322,6 +322,19 @@ fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Resu
     }
 }
 
+/// The problem of a row whose name is reserved, if it is.
+async fn reservation(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<&'static str>> {
+    if context.providers.is_reserved(jid).await? {
+        return Ok(Some(
+            "this account was removed, so its name is reserved; to reuse the name, create the account separately",
+        ));
+    }
+    if context.administration.is_reserved_by_invitation(jid).await.map_err(ControlError::unexpected)? {
+        return Ok(Some("an invitation reserves this name; delete the invitation, or choose another name"));
+    }
+    Ok(None)
+}
+
 /// Checks the person's name and the names of the groups.
 fn check_names(row: &SheetRow, jid: &BareJid) -> Result<(), String> {
     let limit = format!("1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters");
@@ -404,15 +417,12 @@ impl BulkReport {
         let new: Vec<_> =
             rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();
         self.existing += (rows.len() - new.len()) as u64;
-        let reserved = try_join_all(new.iter().map(|(_, jid)| context.providers.is_reserved(jid))).await?;
+        let reserved = try_join_all(new.iter().map(|(_, jid)| reservation(context, jid))).await?;
         let mut free = Vec::new();
         let mut accepted = rows.clone();
-        for (candidate @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
-            if is_reserved {
-                let problem = "this account was removed, so its name is reserved; to reuse the name, create \
-                         the account separately"
-                    .to_owned();
-                self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
+        for (candidate @ (row, jid), problem) in new.into_iter().zip(reserved) {
+            if let Some(problem) = problem {
+                self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem: problem.to_owned() });
                 accepted.retain(|(_, other)| other != jid);
             } else {
                 if self.warnings.len() < BAD_ROWS_MAX

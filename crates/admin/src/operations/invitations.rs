@@ -94,12 +94,12 @@ impl Operation for Invite {
             context.send_command(contact, EntityCommand::Describe).await?;
         }
         let groups = self.group_ids(context, caller, &host, is_open).await?;
-        let name = match &self.name {
-            None => None,
+        let (name, skeleton) = match &self.name {
+            None => (None, None),
             Some(name) => {
                 let name = check_name_available(context, caller, &host, name).await?;
-                check_name_registrable(context, &host, &name, refuses_lookalikes).await?;
-                Some(name)
+                let account = check_name_registrable(context, &host, &name, refuses_lookalikes).await?;
+                (Some(name), context.administration.invitation_skeleton(&account))
             }
         };
         let mut random = [0; 16];
@@ -111,7 +111,7 @@ impl Operation for Invite {
             let token = token.clone();
             let name = name.clone();
             let contact = contact.map(Into::into);
-            context.send_request(&host, CreateInvitation { token, ends, name, contact, groups }).await?;
+            context.send_request(&host, CreateInvitation { token, ends, name, contact, groups, skeleton }).await?;
         }
         if let Some(contact) = &self.contact {
             let expect = ElementBuilder::new("expect", ns::PARS)
@@ -259,21 +259,23 @@ async fn check_name_available(
     }
 }
 
-/// Fails if the registration would refuse the name. The guest could not choose another one.
+/// Returns the address with this name. Fails if the registration would refuse it, since the guest could not
+/// choose another one.
 async fn check_name_registrable(
     context: &AdminContext,
     host: &BareJid,
     name: &str,
     refuses_lookalikes: bool,
-) -> OperationResult<()> {
+) -> OperationResult<BareJid> {
     let account = stentor_net::validate_username(host.domain(), name)
         .map_err(|error| ControlError::refused(format!("{name}: {}", error.text.unwrap_or_default())))?;
     if refuses_lookalikes
         && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)?
     {
         return Err(ControlError::conflict(format!(
-            "{account} looks like the name of another account, and refuse_lookalikes is set; choose another name"
+            "{account} looks like the name of another account or invitation, and refuse_lookalikes is set; \
+             choose another name"
         )));
     }
-    Ok(())
+    Ok(account)
 }

@@ -5,7 +5,15 @@ use stentor_xml::Element;
 
 elements! { "urn:stentor:invitations:1";
     /// An operator creates an invitation.
-    CreateInvitation = "make" -> () { token: String, ends: u64, name: Option<String>, contact: Option<String>, groups: Option<String> }
+    CreateInvitation = "make" -> () {
+        token: String,
+        ends: u64,
+        name: Option<String>,
+        contact: Option<String>,
+        groups: Option<String>,
+        /// A text that all names which look like `name` share (UTS 39). Format level 4.
+        skeleton: Option<String>,
+    }
     /// An account invites somebody. If the host stores the invitation, it sends the client this response.
     UserInvite = "invite" { token: String, ends: u64, answer: Option<Element> = ChildElements }
     /// Asks for a valid invitation.

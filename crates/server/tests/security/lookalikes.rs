@@ -40,6 +40,14 @@ fn s091_similar_name_is_refused() {
         let output = server.command(&["invite", "--host", "example.net", "--name", name]);
         assert_eq!(output.status.success(), is_created, "{name}: {output:?}");
     }
+    // A reserved name is protected like an account's.
+    assert!(server.command(&["invite", "--host", "example.net", "--name", "kim"]).status.success());
+    assert!(register(&server, "kirn").contains("<conflict"));
+    assert!(!server.command(&["invite", "--host", "example.net", "--name", "kirn"]).status.success());
+    let table = server.folder().join("accounts.csv");
+    std::fs::write(&table, format!("jid,password\nkim@example.net,{PASSWORD}\n")).unwrap();
+    let output = server.command(&["user", "bulk", table.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("an invitation reserves"), "{output:?}");
     server.ensure_account("ju1iet@example.org");
     // The name of a removed account is free again.
     assert!(server.command(&["user", "remove", "paypal@example.net"]).status.success());

@@ -8,7 +8,7 @@ pub(crate) type SkeletonDigest = [u8; 16];
 
 /// Equal for two prepared addresses of one domain that a reader could confuse. It uses UTS 39's skeleton (section 4),
 /// and ignores case like localparts do. So `0` looks like `o`, because it looks like `O`.
-pub(crate) fn digest(address: &str) -> SkeletonDigest {
+pub fn digest(address: &str) -> SkeletonDigest {
     let (local, domain) = super::split(address);
     let appearance: String = skeleton(local).flat_map(char::to_lowercase).collect();
     let digest = Sha256::new().chain_update(domain).chain_update("\0").chain_update(appearance).finalize();

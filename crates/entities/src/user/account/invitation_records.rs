@@ -1,7 +1,8 @@
 //! How a host stores its invitations, so that no request reads more than a few of them.
 //!
 //! An invitation has one record under the hash of its token. The store does not compare keys in constant time, so a key
-//! must not be the token. Copies of the record are in three lists: by reserved name, by contact, and by expiry time.
+//! must not be the token. Copies of the record are in four lists: by reserved name, by that name's skeleton, by
+//! contact, and by expiry time.
 
 use crate::stored;
 use base64::Engine;
@@ -19,6 +20,8 @@ const BY_TOKEN: Collection = Collection("invitations");
 const KEY_SEPARATOR: char = '\u{1}';
 /// The number of invitations that are migrated or removed in one batch.
 pub(super) const BATCH_SIZE: usize = 200;
+/// The most reserved names with one skeleton that are read. A host that refuses lookalikes reserves only one.
+const LOOKALIKES_MAX: u32 = 16;
 /// Bytes of a hash that are in an id. They fill whole digits of Base64.
 const ID_BYTES: usize = 9;
 
@@ -31,6 +34,9 @@ pub(super) struct StoredInvitation {
     pub hash: Box<str>,
     /// The localpart of the account, unless the invited person may choose it.
     pub name: Option<Box<str>>,
+    /// A text that all names which look like `name` share (UTS 39). Format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skeleton: Option<Box<str>>,
     /// The address that becomes a contact of the account.
     pub contact: Option<Box<str>>,
     /// The groups that the account joins, as [`crate::protocol::invitations::InvitationDetails`] has them.
@@ -47,6 +53,8 @@ pub(super) struct StoredInvitation {
 pub(super) enum InvitationIndex<'a> {
     /// The invitations that reserve this name, latest expiry first.
     Name(&'a str),
+    /// The invitations that reserve a name with this skeleton, latest expiry first.
+    Skeleton(&'a str),
     /// The invitations with this contact, latest expiry first.
     Contact(&'a str),
     /// All invitations, earliest expiry first.
@@ -57,6 +65,7 @@ impl InvitationIndex<'_> {
     fn prefix(self) -> String {
         match self {
             Self::Name(name) => format!("name{KEY_SEPARATOR}{name}{KEY_SEPARATOR}"),
+            Self::Skeleton(skeleton) => format!("skeleton{KEY_SEPARATOR}{skeleton}{KEY_SEPARATOR}"),
             Self::Contact(contact) => format!("contact{KEY_SEPARATOR}{contact}{KEY_SEPARATOR}"),
             Self::Expiry => format!("ends{KEY_SEPARATOR}"),
         }
@@ -80,7 +89,7 @@ impl InvitationIndex<'_> {
         let key = |ends: u64| format!("{}{:020}", self.prefix(), self.sort_key(ends));
         let (first, end) = match self {
             Self::Expiry => (key(now + 1), format!("{}:", self.prefix())),
-            Self::Name(_) | Self::Contact(_) => (self.prefix(), key(now)),
+            Self::Name(_) | Self::Skeleton(_) | Self::Contact(_) => (self.prefix(), key(now)),
         };
         let position =
             position.map(|position| self.prefix() + &position.replacen('.', &KEY_SEPARATOR.to_string(), 1));
@@ -107,7 +116,7 @@ impl StoredInvitation {
     pub(super) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
         let name = name.map(Into::into);
         let contact = contact.map(Into::into);
-        Self { v: 1, hash: token_hash(token), name, contact, groups: None, ends, claimed: None }
+        Self { v: 1, hash: token_hash(token), name, skeleton: None, contact, groups: None, ends, claimed: None }
     }
 
     /// The query for the invitation with this token.
@@ -139,6 +148,7 @@ impl StoredInvitation {
     fn keys(&self) -> impl Iterator<Item = String> {
         let lists = [
             self.name.as_deref().map(InvitationIndex::Name),
+            self.skeleton.as_deref().map(InvitationIndex::Skeleton),
             self.contact.as_deref().map(InvitationIndex::Contact),
             Some(InvitationIndex::Expiry),
         ];
@@ -196,6 +206,22 @@ fn records(query_result: Option<&QueryResult>) -> &[StoredRecord] {
 /// The id by which operators know the invitation with this token: the beginning of its hash, in hexadecimal.
 pub fn invitation_id(token: &str) -> String {
     StoredInvitation::new(token, None, None, 0).id()
+}
+
+/// The query for a host's invitation that reserves this localpart at `now`. [`reserved_names`] reads its result.
+pub fn reserved_name_query(name: &str, now: u64) -> StoreQuery {
+    InvitationIndex::Name(name).query_valid(now, None, 1)
+}
+
+/// The query for a host's invitations that reserve a name with this skeleton at `now`. [`reserved_names`] reads its
+/// result.
+pub fn reserved_lookalikes_query(skeleton: &str, now: u64) -> StoreQuery {
+    InvitationIndex::Skeleton(skeleton).query_valid(now, None, LOOKALIKES_MAX)
+}
+
+/// The localparts that these records of invitations reserve.
+pub fn reserved_names(found: &[StoredRecord]) -> Vec<Box<str>> {
+    found.iter().filter_map(|record| stored::decode::<StoredInvitation>(&record.value)?.name).collect()
 }
 
 /// Store queries that find no row at a host without invitations.

@@ -106,9 +106,10 @@ fn decide(
     let now = request.now.unix;
     let own = || StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound);
     match &payload {
-        InvitationRequest::CreateInvitation(CreateInvitation { token, ends, name, contact, groups }) => {
+        InvitationRequest::CreateInvitation(CreateInvitation { token, ends, name, contact, groups, skeleton }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
             invitation.groups = groups.as_deref().map(Into::into);
+            invitation.skeleton = skeleton.as_deref().map(Into::into);
             create(now, &invitation, query_result, effects)?;
         }
         InvitationRequest::UserInvite(UserInvite { token, ends, answer: response }) => {

@@ -1,0 +1,49 @@
+//! The names that a new account should not get: lookalikes, and those that invitations reserve.
+
+use crate::start::RuntimeHandle;
+use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_entities::user::{reserved_lookalikes_query, reserved_name_query, reserved_names};
+use stentor_store::{OwnerList, StoreError, skeleton_digest};
+use stentor_xmpp::BareJid;
+
+impl RuntimeHandle {
+    /// True if a reader could confuse the name (UTS 39) with that of an account of the same host, or with one that an
+    /// invitation reserves. A name that is reserved itself is not compared with other invitations.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub async fn has_lookalike(&self, jid: &BareJid) -> Result<bool, StoreError> {
+        if !self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty() {
+            return Ok(true);
+        }
+        let Some(skeleton) = self.invitation_skeleton(jid) else { return Ok(false) };
+        let names = self.read_reserved_names(jid, reserved_lookalikes_query(&skeleton, crate::now().unix)).await?;
+        let is_reserved = names.iter().any(|name| Some(&**name) == jid.local());
+        Ok(!names.is_empty() && !is_reserved)
+    }
+
+    /// The skeleton under which an invitation that reserves this address is stored. `None` below format level 4, because
+    /// the previous release would not remove that record with its invitation.
+    pub fn invitation_skeleton(&self, jid: &BareJid) -> Option<String> {
+        if self.level() < FormatLevel::V4 {
+            return None;
+        }
+        Some(format!("{:032x}", u128::from_be_bytes(skeleton_digest(jid.as_str()))))
+    }
+
+    /// True if a valid invitation reserves this address.
+    ///
+    /// # Errors
+    /// The store could not be read.
+    pub async fn is_reserved_by_invitation(&self, jid: &BareJid) -> Result<bool, StoreError> {
+        let query = reserved_name_query(jid.local().unwrap_or_default(), crate::now().unix);
+        Ok(!self.read_reserved_names(jid, query).await?.is_empty())
+    }
+
+    async fn read_reserved_names(&self, jid: &BareJid, query: StoreQuery) -> Result<Vec<Box<str>>, StoreError> {
+        match self.read(EntityKey::User(jid.to_domain()), vec![query]).await.as_slice() {
+            [QueryResult::Records(records)] => Ok(reserved_names(records)),
+            _ => Err(StoreError::Engine("could not read the invitations; try again".to_owned())),
+        }
+    }
+}
