@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_import::{ImportSpool, write_export};
-use stentor_transfer::{ExportCursor, ExportPage, NOT_EXPORTED, TransferOwner, TransferRecord};
+use stentor_transfer::{ExportCursor, ExportPage, NOT_EXPORTED, TransferCredentials, TransferOwner, TransferRecord};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -83,6 +83,8 @@ impl Operation for Export {
         }
         let mut xml = Vec::new();
         let xml = run_blocking(move || {
+            // The document names only the owners of records, and the account may have no other. This one has no keys.
+            spool.add(&owner, 0, TransferRecord::Credentials(TransferCredentials::default()))?;
             write_export(&spool, &domain, &mut xml, "the export".as_ref()).map(|()| xml)
         });
         let mut xml = String::from_utf8(xml.await?).map_err(ControlError::unexpected)?;

@@ -10,6 +10,8 @@ fn export_has_the_data_but_no_keys() {
     for jid in [JULIET, ROMEO] {
         api.server.ensure_account(jid);
     }
+    let empty = api.call("user.export", json!({ "jid": ROMEO }));
+    assert!(empty["xml"].as_str().unwrap().contains("<user name='romeo'>"), "{empty}");
     api.call("user.befriend", json!({ "jid": JULIET, "contact": ROMEO }));
     api.call("message.send", json!({ "from": JULIET, "to": ROMEO, "text": "<wherefore>" }));
     api.call("user.disable", json!({ "jid": JULIET }));
