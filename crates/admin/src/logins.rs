@@ -173,7 +173,8 @@ impl AdminContext {
             .require(needed, "the page of an account")
             .map_err(ControlError::not_configured)?;
         self.quotas.rate_limits.admit_owner(jid, Instant::now())?;
-        self.store_login(OWNER, proof.principal, Some(peer), proof.at + OWNER_LOGIN_TTL.as_millis() as u64).await
+        self.store_login(OWNER, proof.principal, Some(peer), proof.at + OWNER_LOGIN_TTL.as_millis() as u64)
+            .await
     }
 
     /// The account of a valid login to the account page, and the network address from which it was admitted.
@@ -260,10 +261,15 @@ impl AdminContext {
     ///
     /// # Errors
     /// Those of [`Self::authenticate_token`].
-    pub async fn log_in_by_token(&self, token: &str, peer: IpAddr) -> OperationResult<Option<(Caller, String)>> {
+    pub async fn log_in_by_token(
+        &self,
+        token: &str,
+        peer: IpAddr,
+    ) -> OperationResult<Option<(Caller, String)>> {
         let Some(caller) = self.authenticate_token(token, peer).await? else { return Ok(None) };
         let CallerIdentity::Token { id, .. } = &caller.identity else { return Ok(None) };
-        let secret = self.store_console_login(LoginPrincipal::Token(id.clone()), Some(peer), Self::now()).await?;
+        let secret =
+            self.store_console_login(LoginPrincipal::Token(id.clone()), Some(peer), Self::now()).await?;
         Ok(Some((caller, secret)))
     }
 
@@ -274,7 +280,8 @@ impl AdminContext {
     /// The login has expired or was logged out, or the store has not responded.
     pub async fn renew_login(&self, secret: &str, peer: IpAddr) -> OperationResult<String> {
         let principal = self.take_login(LOGIN, secret).await?;
-        let principal = principal.ok_or_else(|| ControlError::forbidden("your login has ended; log in again"))?;
+        let principal =
+            principal.ok_or_else(|| ControlError::forbidden("your login has ended; log in again"))?;
         self.store_console_login(principal, Some(peer), Self::now()).await
     }
 

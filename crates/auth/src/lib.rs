@@ -51,9 +51,7 @@ pub use certificate::{CertificateError, ClientIdentities};
 pub use channel_binding::{ChannelBindingType, ChannelBindings, tls_server_end_point};
 pub use component::ComponentSecret;
 pub use credential::{Credential, CredentialError, Iterations, Salts, ServerSecret};
-pub use credential_source::{
-    CredentialFuture, CredentialLookup, CredentialSource, DecoyCredential,
-};
+pub use credential_source::{CredentialFuture, CredentialLookup, CredentialSource, DecoyCredential};
 pub use dialback::DialbackSecret;
 pub use exchange::{SaslExchange, SaslStep, legacy_spelling};
 pub use failure::{AuthBackendError, NS_SASL, SaslFailure};

@@ -57,7 +57,9 @@ impl ConsoleLogin {
         request: &HttpRequest,
         values: &FormValues,
     ) -> OperationResult<()> {
-        if !self.is_valid_csrf_token(values.get("_proof")) || Self::from_request(context, request).await?.is_none() {
+        if !self.is_valid_csrf_token(values.get("_proof"))
+            || Self::from_request(context, request).await?.is_none()
+        {
             return Err(cross_site_error());
         }
         Ok(())

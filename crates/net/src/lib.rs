@@ -52,7 +52,10 @@ pub use keyring::CertificateSource;
 pub use listener::{PortListener, ReservedPort, TlsMode, listen};
 pub use proxy::TrustedProxy;
 pub use proxy_protocol::skip_proxy_header;
-pub use session::{LoginAttempt, SessionLimits, SessionServices, invitation_label, validate_username};
+pub use session::{
+    AccountFormError, AccountInputError, LoginAttempt, SessionLimits, SessionServices, invitation_label,
+    validate_username,
+};
 pub use tickets::TlsTicketSecret;
 pub use tls::{HostCertificate, MinTlsVersion, TlsCertificates, TlsError};
 pub use web::{DetachedHttpConnection, HttpConnection, WebAcceptor, WebConnectionLimits};

@@ -17,7 +17,8 @@ impl RuntimeHandle {
             return Ok(true);
         }
         let Some(skeleton) = self.invitation_skeleton(jid) else { return Ok(false) };
-        let names = self.read_reserved_names(jid, reserved_lookalikes_query(&skeleton, crate::now().unix)).await?;
+        let names =
+            self.read_reserved_names(jid, reserved_lookalikes_query(&skeleton, crate::now().unix)).await?;
         let is_reserved = names.iter().any(|name| Some(&**name) == jid.local());
         Ok(!names.is_empty() && !is_reserved)
     }
@@ -40,7 +41,11 @@ impl RuntimeHandle {
         Ok(!self.read_reserved_names(jid, query).await?.is_empty())
     }
 
-    async fn read_reserved_names(&self, jid: &BareJid, query: StoreQuery) -> Result<Vec<Box<str>>, StoreError> {
+    async fn read_reserved_names(
+        &self,
+        jid: &BareJid,
+        query: StoreQuery,
+    ) -> Result<Vec<Box<str>>, StoreError> {
         match self.read(EntityKey::User(jid.to_domain()), vec![query]).await.as_slice() {
             [QueryResult::Records(records)] => Ok(reserved_names(records)),
             _ => Err(StoreError::Engine("could not read the invitations; try again".to_owned())),

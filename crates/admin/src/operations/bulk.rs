@@ -422,7 +422,11 @@ impl BulkReport {
         let mut accepted = rows.clone();
         for (candidate @ (row, jid), problem) in new.into_iter().zip(reserved) {
             if let Some(problem) = problem {
-                self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem: problem.to_owned() });
+                self.add_bad(BadRow {
+                    line: row.line,
+                    jid: Some(jid.to_string()),
+                    problem: problem.to_owned(),
+                });
                 accepted.retain(|(_, other)| other != jid);
             } else {
                 if self.warnings.len() < BAD_ROWS_MAX

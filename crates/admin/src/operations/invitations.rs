@@ -111,7 +111,9 @@ impl Operation for Invite {
             let token = token.clone();
             let name = name.clone();
             let contact = contact.map(Into::into);
-            context.send_request(&host, CreateInvitation { token, ends, name, contact, groups, skeleton }).await?;
+            context
+                .send_request(&host, CreateInvitation { token, ends, name, contact, groups, skeleton })
+                .await?;
         }
         if let Some(contact) = &self.contact {
             let expect = ElementBuilder::new("expect", ns::PARS)
@@ -268,7 +270,7 @@ async fn check_name_registrable(
     refuses_lookalikes: bool,
 ) -> OperationResult<BareJid> {
     let account = stentor_net::validate_username(host.domain(), name)
-        .map_err(|error| ControlError::refused(format!("{name}: {}", error.text.unwrap_or_default())))?;
+        .map_err(|error| ControlError::refused(format!("{name}: {error}")))?;
     if refuses_lookalikes
         && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)?
     {

@@ -5,7 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_import::{ImportSpool, write_export};
-use stentor_transfer::{ExportCursor, ExportPage, NOT_EXPORTED, TransferCredentials, TransferOwner, TransferRecord};
+use stentor_transfer::{
+    ExportCursor, ExportPage, NOT_EXPORTED, TransferCredentials, TransferOwner, TransferRecord,
+};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 

@@ -90,7 +90,8 @@ async fn handle_authenticated(
     let Some(action) = action else { return owner.show(request.query_string()).await };
     let values = read_form(request, body, ACCOUNT_FORM_BYTES_MAX, None).await?;
     // The login may have ended while the browser was sending the form.
-    if !owner.login.is_valid_csrf_token(values.get("_proof")) || !context.is_owner_login_valid(secret).await? {
+    if !owner.login.is_valid_csrf_token(values.get("_proof")) || !context.is_owner_login_valid(secret).await?
+    {
         return Err(cross_site_error());
     }
     owner.handle_form(action, &values).await

@@ -56,7 +56,14 @@ pub struct SignupRequest {
 pub enum AccountLinkError {
     /// The link is unknown, was used, or has expired.
     Invalid,
-    /// The guest must choose something else. The text says what, in plain words.
+    /// The guest must choose something else. The message with this id, in `languages/`, says what.
+    BadInput {
+        /// The id of the message.
+        id: &'static str,
+        /// The value of the message's variable. Empty if it has none.
+        value: String,
+    },
+    /// An operator's script has refused the request with this text.
     Rejected(String),
     /// A limit is reached. The guest can try again soon.
     Busy,
@@ -158,9 +165,7 @@ async fn submit(
     match accepted.unwrap_or(Err(AccountLinkError::Internal)) {
         Ok(account) => welcome(&page_layout, &account),
         Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
-        Err(error) => {
-            page.render(error.status(), username, &error.text(language, page.invitation.password_length_min))
-        }
+        Err(error) => page.render(error.status(), username, &error.text(language)),
     }
 }
 
@@ -175,16 +180,17 @@ impl AccountLinkError {
     pub(super) fn status(&self) -> StatusCode {
         match self {
             Self::Invalid => StatusCode::NOT_FOUND,
-            Self::Rejected(_) => StatusCode::BAD_REQUEST,
+            Self::BadInput { .. } | Self::Rejected(_) => StatusCode::BAD_REQUEST,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::Internal => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
-    pub(super) fn text(&self, language: &PageLanguage, length_min: usize) -> String {
+    pub(super) fn text(&self, language: &PageLanguage) -> String {
         match self {
             Self::Invalid => language.text("expired"),
-            Self::Rejected(text) => language.translate_rejection(text, length_min),
+            Self::BadInput { id, value } => language.format(id, value),
+            Self::Rejected(text) => text.clone(),
             Self::Busy => language.text("busy"),
             Self::Internal => language.text("fault"),
         }
@@ -264,10 +270,7 @@ fn welcome(page_layout: &PageLayout<'_>, account: &str) -> HttpResponse {
 /// The page without an invitation. A guest who opens the link a second time finds the chat there.
 fn unavailable(page_layout: &PageLayout<'_>, error: &AccountLinkError) -> HttpResponse {
     let title = if matches!(error, AccountLinkError::Invalid) { "invite-invalid" } else { "invite-later" };
-    let content = format!(
-        "<p>{}</p>{}",
-        escaped(&error.text(page_layout.language, 0)),
-        chat::button(page_layout, ROOT)
-    );
+    let content =
+        format!("<p>{}</p>{}", escaped(&error.text(page_layout.language)), chat::button(page_layout, ROOT));
     page_layout.page(error.status(), &page_layout.language.text(title), &content)
 }

@@ -78,15 +78,6 @@ impl PageLanguage {
             });
         parts.collect()
     }
-
-    /// Translates a rejection that the server has given in English. A text that matches no message stays as it is.
-    pub(super) fn translate_rejection(&self, english: &str, length_min: usize) -> String {
-        let text = |language: &Self, id: &str| language.format(id, &length_min.to_string());
-        let mut refusals = self.messages.keys().filter(|id| id.starts_with("refused-"));
-        refusals
-            .find(|id| text(Self::english(), id) == english)
-            .map_or_else(|| english.to_owned(), |id| text(self, id))
-    }
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ async fn submit(
             page_layout.page(StatusCode::OK, &language.text("password-changed"), &content)
         }
         Err(AccountLinkError::Invalid) => unavailable(&page_layout, &AccountLinkError::Invalid),
-        Err(error) => render_form(error.status(), error.text(language, length_min)),
+        Err(error) => render_form(error.status(), error.text(language)),
     }
 }
 
@@ -146,6 +146,6 @@ fn form(
 
 fn unavailable(page_layout: &PageLayout<'_>, error: &AccountLinkError) -> HttpResponse {
     let title = if matches!(error, AccountLinkError::Invalid) { "reset-invalid" } else { "reset-later" };
-    let content = format!("<p>{}</p>", escaped(&error.text(page_layout.language, 0)));
+    let content = format!("<p>{}</p>", escaped(&error.text(page_layout.language)));
     page_layout.page(error.status(), &page_layout.language.text(title), &content)
 }

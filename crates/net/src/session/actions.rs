@@ -101,9 +101,9 @@ impl Session {
                 let resource = jid.resource().into();
                 session.request_session(AttachRequest::Bind(resource), actor);
             }),
-            ClientStreamAction::Resume { previd, h } => {
-                self.unless_revoked(actor, move |session, actor| session.resume(&previd, StanzaCounter(h), actor))
-            }
+            ClientStreamAction::Resume { previd, h } => self.unless_revoked(actor, move |session, actor| {
+                session.resume(&previd, StanzaCounter(h), actor)
+            }),
             ClientStreamAction::StartTls { host } => {
                 // RFC 6120 5.4.3.3: bytes that arrived without TLS after `<starttls/>` are ignored.
                 *rest = &[];
@@ -115,8 +115,8 @@ impl Session {
             ClientStreamAction::CheckWithProvider(login) => self.check_with_provider(*login, actor),
             ClientStreamAction::NeedClient { account, id } => self.find_client(account, id, actor),
             ClientStreamAction::RecordClient(login) => {
- self.unless_revoked(actor, move |session, actor| session.record_client(*login, actor))
-}
+                self.unless_revoked(actor, move |session, actor| session.record_client(*login, actor))
+            }
             ClientStreamAction::Authenticated { account, mechanism } => {
                 stentor_runtime::increment(RuntimeCounter::Authenticated, 1);
                 tracing::info!(%account, mechanism = mechanism.name(), address = %self.address, "authenticated");

@@ -2,6 +2,7 @@
 //! create an account, even where registration is closed. The invitation belongs to the host. It is used up once the
 //! account exists. A guest can also use it without a stream, on its web page.
 
+use super::account_input::{AccountFormError, validate_account};
 use super::{Session, SessionServices, register};
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
@@ -76,13 +77,13 @@ impl SessionServices {
         (host, token): (&str, &str),
         username: &str,
         password: String,
-    ) -> Result<BareJid, StanzaError> {
+    ) -> Result<BareJid, AccountFormError> {
         let _guards =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         if !self.settings.load().host(host).is_some_and(|host| host.invitations) {
             return Err(StanzaCondition::ServiceUnavailable.into());
         }
-        let account = register::validate_account(host, username, &password)?;
+        let account = validate_account(host, username, &password)?;
         self.invitation(host, token).await?;
         self.check_password_length(&password, stentor_runtime::PasswordOrigin::Page)?;
         register::create_account(Arc::clone(self), address, account.clone(), password, Some(token.into()))

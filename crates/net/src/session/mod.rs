@@ -1,5 +1,6 @@
 //! A client's session: the actor of one connection. After login, it lives on the arbiter of its user.
 
+mod account_input;
 mod actions;
 mod admission;
 mod client_certificate;
@@ -22,8 +23,9 @@ mod user;
 mod websocket;
 mod xep_0352;
 
+pub use account_input::{AccountFormError, AccountInputError, validate_username};
 pub use login_policy::LoginAttempt;
-pub use register::{invitation_label, validate_username};
+pub use register::invitation_label;
 pub use services::{SessionLimits, SessionServices};
 
 use crate::addresses::{ConnectionGuard, PreAuthGuard};

@@ -2,12 +2,13 @@
 //! like a client's connection.
 
 use super::SessionServices;
+use super::account_input::{AccountFormError, AccountInputError};
 use super::invitations::send_request;
 use std::net::IpAddr;
 use std::time::Instant;
 use stentor_runtime::PasswordOrigin;
 use stentor_runtime::protocol::accounts::{CheckReset, UseReset};
-use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
+use stentor_xmpp::{BareJid, StanzaCondition};
 
 impl SessionServices {
     /// Checks a link to reset a password.
@@ -26,20 +27,20 @@ impl SessionServices {
     /// Sets a password, and uses the link up. The account's sessions end.
     ///
     /// # Errors
-    /// Those of [`Self::check_reset`]. `not-acceptable` if no account may have this password.
+    /// Those of [`Self::check_reset`], or no account may have this password.
     pub async fn reset_password(
         &self,
         address: IpAddr,
         account: &BareJid,
         token: &str,
         password: String,
-    ) -> Result<(), StanzaError> {
+    ) -> Result<(), AccountFormError> {
         let _guards =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         // Checked before the password is hashed, which is the most expensive step.
         self.check_reset(account, token).await?;
         self.check_password_length(&password, PasswordOrigin::Page)?;
-        let keys = self.runtime.derive_keys(password).await.ok_or(StanzaCondition::NotAcceptable)?;
+        let keys = self.runtime.derive_keys(password).await.ok_or(AccountInputError::InvalidPassword)?;
         let keys = str::from_utf8(&keys).map_err(|_| StanzaCondition::InternalServerError)?;
         send_request(&self.runtime, account, UseReset { token: token.into(), keys: keys.into() }).await?;
         tracing::info!(%account, %address, "changed a password through a reset link");

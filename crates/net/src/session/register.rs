@@ -1,6 +1,7 @@
 //! XEP-0077 2.4, 3.1: registration of accounts by unauthenticated clients, if the host allows it. The user entity
 //! handles the change of a password and the removal of an account.
 
+use super::account_input::validate_account;
 use super::invitations::InvitationClaim;
 use super::{Session, SessionServices};
 use actix::fut::{ActorFutureExt, wrap_future};
@@ -25,9 +26,8 @@ impl Session {
             return;
         }
         let requested = account(host, &request).and_then(|(account, password)| {
-            self.services
-                .check_password_length(&password, PasswordOrigin::Program)
-                .and(Ok((account, password)))
+            self.services.check_password_length(&password, PasswordOrigin::Program)?;
+            Ok((account, password))
         });
         let (account, password) = match requested {
             Ok(requested) => requested,
@@ -91,19 +91,6 @@ impl Session {
     }
 }
 
-impl SessionServices {
-    /// Refuses a new password that is too short.
-    pub(super) fn check_password_length(
-        &self,
-        password: &str,
-        origin: PasswordOrigin,
-    ) -> Result<(), StanzaError> {
-        let refused =
-            |why| StanzaError::from(StanzaCondition::NotAcceptable).with_text(format!("Too short: {why}."));
-        self.runtime.check_password_length(password, origin).map_err(refused)
-    }
-}
-
 fn form() -> Element {
     let query = ElementBuilder::new("query", ns::REGISTER)
         .open("instructions", ns::REGISTER)
@@ -122,46 +109,6 @@ fn account(host: &str, request: &Stanza) -> Result<(BareJid, String), StanzaErro
     let text = |name| query.child(name, ns::REGISTER).map(|field| field.text()).unwrap_or_default();
     let password = text("password");
     Ok((validate_account(host, &text("username"), &password)?, password))
-}
-
-/// The account with this username, if both the name and the password are allowed.
-pub(super) fn validate_account(host: &str, username: &str, password: &str) -> Result<BareJid, StanzaError> {
-    let refused = |text: &str| StanzaError::from(StanzaCondition::NotAcceptable).with_text(text);
-    if username.is_empty() || password.is_empty() {
-        return Err(refused("A username and a password are needed."));
-    }
-    let account = validate_username(host, username)?;
-    if stentor_xmpp::prepare_password(password).is_err() {
-        return Err(refused(
-            "The password is too long, or contains a character that is not allowed. Choose a different one.",
-        ));
-    }
-    Ok(account)
-}
-
-/// The account with this username, if people may register that name.
-///
-/// # Errors
-/// `not-acceptable`, with a text that says why.
-pub fn validate_username(host: &str, username: &str) -> Result<BareJid, StanzaError> {
-    let refused = |text: &str| StanzaError::from(StanzaCondition::NotAcceptable).with_text(text);
-    let wrong = |_| {
-        refused(
-            "The username is too long, or contains a character that is not allowed, such as a space or @. \
-             Choose a different one.",
-        )
-    };
-    let username = stentor_xmpp::prepare_localpart(username).map_err(wrong)?;
-    if let Some(other) = stentor_xmpp::legacy_localpart(&username) {
-        return Err(refused(&format!(
-            "Other servers cannot reach this username. Please choose {other} instead."
-        )));
-    }
-    let account = BareJid::parse(&format!("{username}@{host}")).map_err(wrong)?;
-    if account.local() != Some(&*username) || account.domain() != host {
-        return Err(refused("The username is the part of the address before the @."));
-    }
-    Ok(account)
 }
 
 /// The prefix of an invitation's token that identifies it in the log. The rest cannot be guessed.

@@ -34,7 +34,12 @@ type RevocationCheck = Pin<Box<dyn Future<Output = Result<(), StreamError>>>>;
 
 impl Session {
     /// Remembers the records for the authentication in progress. `client` is the installation of a login by a token.
-    pub(super) fn set_login_basis(&mut self, account: BareJid, client: Option<String>, records: &LoginRecords) {
+    pub(super) fn set_login_basis(
+        &mut self,
+        account: BareJid,
+        client: Option<String>,
+        records: &LoginRecords,
+    ) {
         let Some(login) = &mut self.login else { return };
         login.basis = Some(LoginBasis {
             account,

@@ -10,9 +10,9 @@ use stentor_entities::invitation_uri;
 use stentor_http::{
     AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, SignupRequest,
 };
-use stentor_net::SessionServices;
+use stentor_net::{AccountFormError, AccountInputError, SessionServices};
 use stentor_runtime::PasswordOrigin;
-use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
+use stentor_xmpp::{BareJid, StanzaCondition};
 
 struct InvitationPages {
     services: Arc<SessionServices>,
@@ -68,17 +68,33 @@ impl InvitationBackend for InvitationPages {
     }
 }
 
-/// Converts the stanza error that a client would get into a message for a guest.
-fn to_guest_error(error: StanzaError) -> AccountLinkError {
-    let text = match error.condition {
+/// Converts an error into a message for the guest of an invitation, or of a link to reset a password.
+pub(super) fn to_guest_error(error: AccountFormError) -> AccountLinkError {
+    let error = match error {
+        AccountFormError::Input(error) => return to_input_message(error),
+        AccountFormError::Refused(error) => error,
+    };
+    let id = match error.condition {
         StanzaCondition::ItemNotFound => return AccountLinkError::Invalid,
         StanzaCondition::ResourceConstraint => return AccountLinkError::Busy,
-        StanzaCondition::Conflict => {
-            "This username is taken, or looks too much like another. Choose a different one."
-        }
-        StanzaCondition::NotAcceptable => "This invitation is for another username.",
-        StanzaCondition::ServiceUnavailable => "This server creates no accounts at present.",
+        StanzaCondition::Conflict => "refused-taken",
+        StanzaCondition::NotAcceptable => "refused-other",
+        StanzaCondition::ServiceUnavailable => "refused-closed",
         _ => return AccountLinkError::Internal,
     };
-    AccountLinkError::Rejected(error.text.unwrap_or_else(|| text.to_owned()))
+    match error.text {
+        Some(text) => AccountLinkError::Rejected(text),
+        None => AccountLinkError::BadInput { id, value: String::new() },
+    }
+}
+
+fn to_input_message(error: AccountInputError) -> AccountLinkError {
+    let (id, value) = match error {
+        AccountInputError::Incomplete => ("refused-empty", String::new()),
+        AccountInputError::InvalidName => ("refused-name", String::new()),
+        AccountInputError::UnreachableName(other) => ("refused-unreachable", other),
+        AccountInputError::InvalidPassword => ("refused-password", String::new()),
+        AccountInputError::ShortPassword(length) => ("refused-short", length.to_string()),
+    };
+    AccountLinkError::BadInput { id, value }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use stentor_http::{AccountLinkError, AccountLinkFuture, PasswordResetBackend, PasswordResetRequest};
 use stentor_net::SessionServices;
 use stentor_runtime::PasswordOrigin;
-use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
+use stentor_xmpp::BareJid;
+
+use super::invitation_page::to_guest_error;
 
 pub(super) struct ResetPages(pub(super) Arc<SessionServices>);
 
@@ -32,17 +34,4 @@ impl PasswordResetBackend for ResetPages {
 
 fn account(link: &PasswordResetRequest) -> Result<BareJid, AccountLinkError> {
     BareJid::parse(&link.account).map_err(|_| AccountLinkError::Invalid)
-}
-
-fn to_guest_error(error: StanzaError) -> AccountLinkError {
-    match error.condition {
-        StanzaCondition::ItemNotFound => AccountLinkError::Invalid,
-        StanzaCondition::ResourceConstraint => AccountLinkError::Busy,
-        StanzaCondition::NotAcceptable => AccountLinkError::Rejected(error.text.unwrap_or_else(|| {
-            "The password is too long, or contains a character that is not allowed. Choose a different \
-             one."
-                .into()
-        })),
-        _ => AccountLinkError::Internal,
-    }
 }

@@ -116,7 +116,16 @@ impl StoredInvitation {
     pub(super) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
         let name = name.map(Into::into);
         let contact = contact.map(Into::into);
-        Self { v: 1, hash: token_hash(token), name, skeleton: None, contact, groups: None, ends, claimed: None }
+        Self {
+            v: 1,
+            hash: token_hash(token),
+            name,
+            skeleton: None,
+            contact,
+            groups: None,
+            ends,
+            claimed: None,
+        }
     }
 
     /// The query for the invitation with this token.

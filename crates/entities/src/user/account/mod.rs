@@ -24,7 +24,9 @@ pub(crate) use disabled::DisabledRecord;
 pub use disabled::{DISABLED, is_suspension};
 pub use external::{EXTERNAL, ExternalIdentity, is_later};
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
-pub use invitation_records::{invitation_id, invitation_probe, reserved_lookalikes_query, reserved_name_query, reserved_names};
+pub use invitation_records::{
+    invitation_id, invitation_probe, reserved_lookalikes_query, reserved_name_query, reserved_names,
+};
 pub(crate) use lifecycle::AccountMetadata;
 pub use lifecycle::CREDENTIALS;
 pub(crate) use removed_names::REMOVED;

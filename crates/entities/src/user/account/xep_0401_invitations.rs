@@ -106,7 +106,14 @@ fn decide(
     let now = request.now.unix;
     let own = || StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound);
     match &payload {
-        InvitationRequest::CreateInvitation(CreateInvitation { token, ends, name, contact, groups, skeleton }) => {
+        InvitationRequest::CreateInvitation(CreateInvitation {
+            token,
+            ends,
+            name,
+            contact,
+            groups,
+            skeleton,
+        }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
             invitation.groups = groups.as_deref().map(Into::into);
             invitation.skeleton = skeleton.as_deref().map(Into::into);

@@ -99,7 +99,8 @@ fn login(
     let known = record.and_then(|record| KnownClient::from_json(&record.value));
     // The token may have been revoked since the session checked it. Then it must not earn a new one.
     if let Some(number) = given.used.as_deref() {
-        let has_token = |client: &KnownClient| client.valid_tokens(now, None).any(|token| *token.number == *number);
+        let has_token =
+            |client: &KnownClient| client.valid_tokens(now, None).any(|token| *token.number == *number);
         if !known.as_ref().is_some_and(has_token) {
             return Err(StanzaCondition::NotAuthorized.into());
         }
@@ -134,7 +135,13 @@ fn login(
 
 /// Makes room for another installation by evicting the least recently seen one. Removed installations go first,
 /// then unused ones. `credential` is the digest of the account's credential, if it is known.
-fn evict_one(user: &User, now: u64, credential: Option<&str>, records: &[StoredRecord], effects: &mut Effects) {
+fn evict_one(
+    user: &User,
+    now: u64,
+    credential: Option<&str>,
+    records: &[StoredRecord],
+    effects: &mut Effects,
+) {
     let is_in_use = |client: &KnownClient| {
         client.valid_tokens(now, credential).next().is_some()
             || user.resources.iter().any(|resource| belongs_to(resource.name(), client))
@@ -220,7 +227,8 @@ fn list(records: Vec<StoredRecord>) -> HandlerResult {
         let json = account.as_ref().and_then(|record| std::str::from_utf8(&record.value).ok());
         let credential = json.and_then(|json| Credential::from_json(json).ok());
         let digest = credential.map(|credential| credential.digest());
-        let devices = records.iter().filter_map(|record| describe(record, request.now.unix, digest.as_deref()));
+        let devices =
+            records.iter().filter_map(|record| describe(record, request.now.unix, digest.as_deref()));
         respond_with(&DeviceList { all: devices.collect() })
     });
     Ok(HandlerResponse::Query(vec![query], next))

@@ -25,6 +25,7 @@ refused-short = Zu kurz: Das Passwort braucht mindestens { $length } Zeichen.
 refused-password = Das Passwort ist zu lang oder enthält ein unzulässiges Zeichen.
 refused-empty = Benutzername und Passwort sind nötig.
 refused-name = Der Benutzername ist zu lang oder enthält ein unzulässiges Zeichen, etwa ein Leerzeichen oder @.
+refused-unreachable = Andere Server erreichen diesen Benutzernamen nicht. Wählen Sie stattdessen { $name }.
 refused-taken = Dieser Benutzername ist vergeben oder einem anderen zu ähnlich. Wählen Sie einen anderen.
 refused-other = Diese Einladung gilt für einen anderen Benutzernamen.
 refused-closed = Dieser Server legt zurzeit keine Konten an.

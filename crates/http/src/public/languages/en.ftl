@@ -16,7 +16,7 @@ change-password = Change the password
 change-password-hint = Your contacts and messages stay. All your devices are logged out.
 password-changed = Your password is changed
 
-## Problems. The English text of each that begins with refused- is the one that the server gives to apps.
+## Problems.
 
 incomplete = The form was incomplete or too long. Fill it in again.
 passwords-differ = The two passwords differ. Type them again.
@@ -29,6 +29,7 @@ refused-short = Too short: the password needs at least { $length } characters.
 refused-password = The password is too long, or contains a character that is not allowed. Choose a different one.
 refused-empty = A username and a password are needed.
 refused-name = The username is too long, or contains a character that is not allowed, such as a space or @. Choose a different one.
+refused-unreachable = Other servers cannot reach this username. Please choose { $name } instead.
 refused-taken = This username is taken, or looks too much like another. Choose a different one.
 refused-other = This invitation is for another username.
 refused-closed = This server creates no accounts at present.

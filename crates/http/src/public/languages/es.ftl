@@ -25,6 +25,7 @@ refused-short = Demasiado corta: la contraseña necesita al menos { $length } ca
 refused-password = La contraseña es demasiado larga o tiene un carácter no permitido.
 refused-empty = Hacen falta un nombre de usuario y una contraseña.
 refused-name = El nombre de usuario es demasiado largo o tiene un carácter no permitido, como un espacio o @.
+refused-unreachable = Otros servidores no pueden contactar con este nombre de usuario. Elija { $name } en su lugar.
 refused-taken = Este nombre de usuario ya existe o se parece demasiado a otro. Elige uno distinto.
 refused-other = Esta invitación es para otro nombre de usuario.
 refused-closed = Este servidor no crea cuentas por ahora.

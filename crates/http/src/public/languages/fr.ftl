@@ -25,6 +25,7 @@ refused-short = Trop court : le mot de passe doit avoir au moins { $length } car
 refused-password = Le mot de passe est trop long ou contient un caractère interdit.
 refused-empty = Un nom d’utilisateur et un mot de passe sont nécessaires.
 refused-name = Le nom d’utilisateur est trop long ou contient un caractère interdit, comme une espace ou @.
+refused-unreachable = Les autres serveurs ne peuvent pas joindre ce nom d’utilisateur. Choisissez plutôt { $name }.
 refused-taken = Ce nom d’utilisateur est pris ou ressemble trop à un autre. Choisissez-en un différent.
 refused-other = Cette invitation est destinée à un autre nom d’utilisateur.
 refused-closed = Ce serveur ne crée pas de comptes pour le moment.

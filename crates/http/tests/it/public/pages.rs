@@ -7,7 +7,7 @@ use stentor_http::{
 
 use super::TestWebServer;
 
-/// Knows the token `good`, and accepts any guest whose name is not `taken`.
+/// Knows the token `good`, and accepts any guest whose name is not `taken` or `odd`.
 pub(super) struct OneInvitation;
 
 impl InvitationBackend for OneInvitation {
@@ -33,6 +33,9 @@ impl InvitationBackend for OneInvitation {
         Box::pin(async move {
             match signup_request.username.as_str() {
                 "taken" => Err(AccountLinkError::Rejected("It is <taken>.".to_owned())),
+                "odd" => {
+                    Err(AccountLinkError::BadInput { id: "refused-unreachable", value: "<even>".to_owned() })
+                }
                 name => Ok(format!("{name}@{}", signup_request.host)),
             }
         })
@@ -116,6 +119,12 @@ fn form_is_accepted_or_explained() {
         ("Accept: */*", "username=%22%3E%3Cb&password=secret&repeated=secre", "400", "\"&quot;&gt;&lt;b\""),
         ("Accept: */*", "username=ann&password=secret&repeated=secre", "400", "passwords differ"),
         ("Accept: */*", "username=taken&password=secret&repeated=secret", "400", "It is &lt;taken&gt;."),
+        (
+            "Accept-Language: de",
+            "username=odd&password=secret&repeated=secret",
+            "400",
+            "stattdessen &lt;even&gt;.",
+        ),
         ("Accept: */*", "username=ann&password=secret", "400", "incomplete"),
         ("Accept: */*", &long, "400", "too long"),
     ] {
