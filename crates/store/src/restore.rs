@@ -88,7 +88,8 @@ pub enum RestoreError {
 /// store appears only when it is complete.
 ///
 /// # Errors
-/// Any step of the import failed ([`RestoreError`]). No store exists then.
+/// Any step of the import failed ([`RestoreError`]). No store exists then. If the export's first line was accepted, no
+/// empty store can be created either, until an import succeeds ([`StoreOpenError::UnfinishedRestore`]).
 pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
     if config.engine == StorageEngine::Memory {
         return Err(RestoreError::Memory);
@@ -96,18 +97,22 @@ pub fn import(config: &StoreConfig, from: impl BufRead) -> Result<RestoreSummary
     if !config.is_directory_empty() || config.directory.is_file() {
         return Err(RestoreError::NotEmpty(config.directory.clone()));
     }
-    let draft = config.draft_directory();
-    discard(&draft, config)?;
     // Checked now, and not after an import of hours: a mount point or a symbolic link cannot be replaced.
     if let Err(reason) = fs::remove_dir(&config.directory)
         && reason.kind() != io::ErrorKind::NotFound
     {
         return Err(RestoreError::Rename { directory: config.directory.clone(), reason });
     }
-    let summary = import_draft(&draft, config, from);
+    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
+    let level = reader.level()?;
+    let draft = config.draft_directory();
+    discard(&draft, config)?;
+    let summary = import_draft(&draft, config, reader, level);
     if summary.is_err() {
         // The original error matters more than a failure to clean up.
         let _ = fs::remove_dir_all(&draft);
+        // The empty draft keeps a server from starting without the data.
+        let _ = fs::create_dir(&draft);
     }
     summary
 }
@@ -129,11 +134,10 @@ fn discard(draft: &Path, config: &StoreConfig) -> Result<(), RestoreError> {
 fn import_draft(
     draft: &Path,
     config: &StoreConfig,
-    from: impl BufRead,
+    mut reader: ExportLineReader<impl BufRead>,
+    level: FormatLevel,
 ) -> Result<RestoreSummary, RestoreError> {
-    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
     // The engine creates its files for the level that it finds.
-    let level = reader.level()?;
     StoreDirectory::open(draft, config.engine.name())
         .map_err(StoreOpenError::from)?
         .format()

@@ -89,7 +89,7 @@ pub enum StoreOpenError {
     Directory(#[from] StoreDirectoryError),
     /// There is no store yet, only the draft of a restore. A new store would let the server start without its data.
     #[error(
-        "a restore was interrupted or is still running, so there is no store yet. Let `stentor restore` finish, \
+        "a restore has failed, was interrupted or is still running, so there is no store yet. Let `stentor restore` finish, \
          or run it again. To start with an empty store instead, delete {}",
         .0.display()
     )]

@@ -172,13 +172,17 @@ fn damaged_export_is_refused() {
 }
 
 #[test]
-fn a_refused_import_leaves_nothing() {
+fn failed_import_prevents_an_empty_store() {
     for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let config = StoreConfig::new(engine, parent.path().join("store"));
+        assert!(matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport)));
+        assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         let error = import(&config, &b"{\"stentor_export\":1}\n"[..]).unwrap_err();
         assert!(matches!(error, RestoreError::Truncated(1)), "{error}");
-        assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
+        assert_eq!(std::fs::read_dir(parent.path().join("store.importing")).unwrap().count(), 0);
+        assert!(matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport)));
+        assert!(matches!(open_backend(&config), Err(StoreOpenError::UnfinishedRestore(_))));
         // An earlier import was killed. Its files do not prevent a new one.
         drop(open_backend(&StoreConfig::new(engine, parent.path().join("store.importing"))).unwrap());
         assert!(matches!(open_backend(&config), Err(StoreOpenError::UnfinishedRestore(_))));
