@@ -1,5 +1,6 @@
 //! `stentor init`: a configuration, a data folder and self-signed certificates.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -40,7 +41,8 @@ pub(super) fn run(
         return Err(CliError::new(ControlErrorKind::Refused, message));
     }
     let mut domains = arguments.domains.clone();
-    domains.dedup();
+    let mut seen = BTreeSet::new();
+    domains.retain(|domain| seen.insert(domain.clone()));
     let certificates: Vec<_> = domains
         .iter()
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))

@@ -244,6 +244,8 @@ fn init_writes_all_or_nothing() {
     }
     assert!(!folder.join("stentor.toml").exists());
     assert!(!folder.join("certificates/example.net.crt").exists());
+    let repeated = run(folder, &["init", "example.net", "example.com", "example.net"]);
+    assert!(repeated.status.success(), "{repeated:?}");
 }
 
 #[test]
