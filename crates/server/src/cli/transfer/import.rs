@@ -144,9 +144,10 @@ fn domains(
     summary: &mut TransferSummary,
 ) -> Result<SourceDomains, TransferAbortError> {
     let mut domains = SourceDomains::default();
+    let skipped: Vec<_> = arguments.skip.iter().map(|domain| normalize_domain(domain)).collect();
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
-        if arguments.skip.iter().any(|domain| domain == owner.domain()) {
+        if skipped.contains(&normalize_domain(owner.domain())) {
             summary.report.record_omitted(&owner, "all of its data: its domain is excluded by --skip");
         } else if owner_key(&owner).is_none()
             || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainInput>().is_err()
@@ -167,6 +168,11 @@ fn domains(
     let settings = domains.unserved().join("\n  ");
     let message = format!("nothing was imported. Exclude a domain with --skip, or configure:\n  {settings}");
     Err(CliError::new(ControlErrorKind::Refused, message).into())
+}
+
+/// Returns the normal form of a domain. An invalid one stays as it is, so that `--skip` can name it.
+fn normalize_domain(domain: &str) -> String {
+    domain.parse::<DomainInput>().map_or_else(|_| domain.to_owned(), |normalized| normalized.0)
 }
 
 /// Calls `take` with each owner, on several threads. The owners of one kind are finished before the next kind begins.

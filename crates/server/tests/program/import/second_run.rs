@@ -392,7 +392,7 @@ fn other_domains_are_left_alone() {
     let romeo = "example%2eorg/accounts/romeo.dat";
     import([juliet, "example%2enet/accounts/paris.dat"], &[]);
     assert_eq!(import([juliet, romeo], &[])["changed"], json!({}));
-    let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "example.net"]);
+    let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "Example.NET"]);
     assert_eq!(names(&report, "changed", "disabled here"), &json!(["romeo@example.org"]));
     assert!(server.run_json(&["user", "show", "paris@example.net"])["disabled"].is_null());
 }
