@@ -253,30 +253,51 @@ fn wait_for_certificate(
 ) -> Result<CertificateEntry, CliError> {
     let show = Show { domain: domain.to_owned() };
     let started = Instant::now();
-    let order_error = |entry: CertificateEntry| {
-        let is_retry_later = entry.next_order > Some(AdminContext::timestamp(AdminContext::now() + 2_000));
-        if is_retry_later { entry.error } else { None }
-    };
-    if order_error(cli_session.call(&show)?).is_some() {
+    let soon = || AdminContext::timestamp(AdminContext::now() + 2_000);
+    if matches!(order_status(&cli_session.call(&show)?, &soon()), OrderStatus::Failed(_)) {
         cli_session.call(&Renew { domain: domain.to_owned() })?;
     }
     while started.elapsed() < SETUP_TIMEOUT {
         let entry = cli_session.call(&show)?;
-        if entry.source == "acme" {
-            return Ok(entry);
-        }
-        if let Some(why) = order_error(entry) {
-            let why = stentor_jobs::without_final_period(why);
-            return Err(to_failure(format!(
-                "no certificate for {domain}: {why}. This machine must be able to reach \
+        match order_status(&entry, &soon()) {
+            OrderStatus::Finished => return Ok(entry),
+            OrderStatus::Failed(why) => {
+                let why = stentor_jobs::without_final_period(why);
+                let missing = if entry.source == "acme" { "no new certificate" } else { "no certificate" };
+                return Err(to_failure(format!(
+                    "{missing} for {domain}: {why}. This machine must be able to reach \
                      {directory}, and the CA must be able to reach port 80 of this machine through the \
                      domain's DNS records. Check both, and try again"
-            )));
+                )));
+            }
+            OrderStatus::Pending => {}
         }
         #[expect(clippy::disallowed_methods, reason = "a command has no other work")]
         std::thread::sleep(SETUP_POLL_INTERVAL);
     }
     Err(to_failure("the order is still in progress; `stentor certificate list` shows its result"))
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum OrderStatus {
+    Pending,
+    Finished,
+    Failed(String),
+}
+
+/// The status of a domain's ACME order. An order that begins by the timestamp `soon` is pending even if a certificate
+/// is stored, because that may be from a staging CA, or lack a name.
+fn order_status(entry: &CertificateEntry, soon: &str) -> OrderStatus {
+    let is_running = entry.order.as_deref() == Some("running");
+    let is_due = entry.next_order.as_deref().is_some_and(|next| next <= soon);
+    if is_running || is_due {
+        return OrderStatus::Pending;
+    }
+    match &entry.error {
+        Some(why) if entry.next_order.is_some() => OrderStatus::Failed(why.clone()),
+        _ if entry.source == "acme" => OrderStatus::Finished,
+        _ => OrderStatus::Pending,
+    }
 }
 
 #[cfg(test)]
@@ -337,6 +358,31 @@ mod tests {
             assert_eq!(config.hosts.len(), 1, "{text}");
             assert_eq!(config.hosts[0].domain, "example.org", "{text}");
             assert_eq!(config.acme.contact, ["mailto:admin@example.org"], "{text}");
+        }
+    }
+
+    #[test]
+    fn stored_certificate_does_not_end_the_wait_for_its_replacement() {
+        let now = "2030-01-01T00:00:00Z";
+        let later = "2030-03-01T00:00:00Z";
+        for (order, next_order, error, expected) in [
+            ("planned", Some(now), None, OrderStatus::Pending),
+            ("running", None, None, OrderStatus::Pending),
+            ("failed", Some(later), Some("refused"), OrderStatus::Failed("refused".to_owned())),
+            ("planned", Some(later), None, OrderStatus::Finished),
+        ] {
+            let entry = CertificateEntry {
+                domain: "example.org".to_owned(),
+                source: "acme".to_owned(),
+                names: Vec::new(),
+                expires: None,
+                encrypted_by: None,
+                order: Some(order.to_owned()),
+                next_order: next_order.map(str::to_owned),
+                error: error.map(str::to_owned),
+                missing_names: Default::default(),
+            };
+            assert_eq!(order_status(&entry, now), expected, "{order} {next_order:?}");
         }
     }
 
