@@ -29,6 +29,8 @@ REQUIRED_BY_SPECIFICATIONS = [
                r"gets presence:\w+ from SELF/\w+ / @to: peers SELF/\w+, Stentor SELF$"),
     Difference("A denied contact request causes a roster push (RFC 6121 3.2.2).",
                r"^unsubscribed: SELF/\w+ gets iq:set from SELF: extra"),
+    Difference("Blocking also ends directed presence (XEP-0191 3.3, RFC 6121 4.6).",
+               r"^block[^:]*: \S+ gets presence:unavailable .*: extra"),
     Difference("Unblocking sends the current presence (XEP-0191 3.4), and asks for the presence that was missed.",
                r"^unblock[^:]*: \S+ gets presence:normal .*: extra"),
     Difference("Somebody else's missing vCard is service-unavailable, like a missing account (XEP-0054 3.3).",

@@ -18,7 +18,7 @@ use core::ops::Bound;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, LogId};
+use stentor_engine::{Effects, EntityKey, LogId, Now};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
@@ -110,7 +110,7 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
             if items.is_empty() {
                 return Err(StanzaCondition::BadRequest.into());
             }
-            let response = user.block(items, effects)?;
+            let response = user.block(request.now, items, effects)?;
             user.emit(request.now, AccountFact::Blocked(request), effects);
             Ok(response)
         }
@@ -153,7 +153,7 @@ fn list(name: &str, jids: &BTreeSet<Box<str>>) -> Element {
 
 impl User {
     /// 3.3: blocks addresses. They first get unavailable presence, while that is still possible.
-    fn block(&mut self, items: BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
+    fn block(&mut self, now: Now, items: BTreeSet<Box<str>>, effects: &mut Effects) -> HandlerResult {
         if self.blocklist.0.union(&items).count() > BLOCKED_MAX {
             return Err(limit::full("blocked addresses", BLOCKED_MAX));
         }
@@ -162,10 +162,25 @@ impl User {
             self.send_presence_to_address(&to, false, effects);
         }
         self.blocklist.0.extend(added.0);
+        self.end_blocked_directed_presence(now, effects);
         // 3.3: a resumed stream would otherwise still deliver their stanzas.
         self.withdraw_unacknowledged(|user, stanza, _| user.is_blocked_or_carbon(stanza), effects);
         self.on_blocklist_changed(&list("block", &items), effects);
         Ok(HandlerResponse::Empty)
+    }
+
+    /// Ends the directed presence to blocked addresses, and so leaves blocked rooms. No later presence reaches them, so
+    /// they would see the client as available forever.
+    fn end_blocked_directed_presence(&mut self, now: Now, effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            let Some(resource) = self.resources.get(index) else { return };
+            let Some(directed) = resource.directed.as_deref() else { continue };
+            let blocked: Vec<Jid> = directed.iter().filter(|to| self.is_blocked(to)).cloned().collect();
+            let unavailable = bare_presence(PresenceType::Unavailable, resource.jid.to_jid());
+            for to in blocked {
+                self.on_directed_presence(now, index, unavailable.clone().with_to(to), effects);
+            }
+        }
     }
 
     /// Stores an imported list, even if it is above the limit.

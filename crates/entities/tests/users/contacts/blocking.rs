@@ -212,3 +212,17 @@ fn account_looks_offline_to_a_blocked_person() {
     let got = scenario.take(JULIET).concat();
     assert!(got.contains(&format!("from='{ROMEO}'")) && got.contains("<show>away</show>"), "{got}");
 }
+
+#[test]
+fn block_ends_directed_presence() {
+    const TYBALT: &str = "tybalt@b.example/x";
+    let mut scenario = new_scenario();
+    scenario.come_online(&[TYBALT]);
+    scenario.sends(JULIET, "<presence to='tybalt@b.example'/>");
+    scenario.clear();
+    let block = BLOCK.replace("romeo", "tybalt");
+    scenario.sends(JULIET, &format!("<iq type='set' id='b'>{block}</iq>"));
+    scenario.assert_received(TYBALT, &["<presence …type='unavailable'…"]);
+    scenario.closes(JULIET);
+    scenario.assert_received(TYBALT, &[]);
+}

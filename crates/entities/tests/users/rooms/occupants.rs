@@ -76,6 +76,14 @@ fn user_who_blocks_an_occupant_stays_in_room() {
 }
 
 #[test]
+fn user_who_blocks_a_room_leaves_it() {
+    let mut scenario = room(&[], &[(B, "bob")]);
+    let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='{R}'/></block>");
+    scenario.sends(B, &format!("<iq type='set' id='b'>{block}</iq>"));
+    scenario.assert_received(A, &["<presence …from='coven@rooms.a.example/bob' type='unavailable'>…"]);
+}
+
+#[test]
 fn everybody_sees_a_changed_nickname() {
     let mut scenario = room(&[], &[(B, "bob")]);
     scenario.sends(B, &format!("<presence to='{R}/rob'/>"));
