@@ -198,14 +198,13 @@ impl PushView<'_> {
             };
             content.kind = kind.to_owned();
             content.id = notification.id.clone();
-            content.last_message_sender = notification.sender.clone();
-            content.last_message_body = notification.text.clone();
-            content.title = client.in_flight.as_ref().and_then(|in_flight| in_flight.title.clone());
-            if let Some(call) = call
-                && app.has_content
-            {
-                content.call_id = Some(call.id.clone());
-                content.call_media = Some(call.media.join(" "));
+            // The setting may have changed since the notification was queued.
+            if app.has_content {
+                content.last_message_sender = notification.sender.clone();
+                content.last_message_body = notification.text.clone();
+                content.title = client.in_flight.as_ref().and_then(|in_flight| in_flight.title.clone());
+                content.call_id = call.map(|call| call.id.clone());
+                content.call_media = call.map(|call| call.media.join(" "));
             }
         }
         let is_voip = client.device.as_ref().is_some_and(PushDevice::is_voip);

@@ -184,6 +184,17 @@ fn retry_has_no_text_of_a_deleted_message() {
 }
 
 #[test]
+fn retry_has_no_content_after_it_was_disabled() {
+    let mut scenario = new_scenario(true);
+    writes(&mut scenario, "1");
+    responds_to_calls(&mut scenario, PushVerdict::Later(0));
+    let app = PushApp { name: "android".into(), service: "fcm", has_content: false, domains: Vec::new() };
+    scenario.hosts_mut().push_apps = [app].into();
+    scenario.reconfigures();
+    assert_eq!(retried_texts(&mut scenario), [None]);
+}
+
+#[test]
 fn retry_has_no_text_of_purged_spam() {
     let mut scenario = new_scenario(true);
     writes(&mut scenario, "1");
