@@ -30,6 +30,7 @@ pub use public::{
     PasswordResetRequest, PublicHttpServer, PublicSite, RemovedAccountLookup, S3AccessKey, S3Bucket,
     SignupRequest, SiteDomain, SiteDomainSource, UploadAdmin, UploadAdminError, UploadLocation, UploadQuota,
     UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile, UsageRanking, check_bucket,
+    stored_file_name,
 };
 pub use server::PlainHttpServer;
 pub use source::{LocalFuture, OpsSource};

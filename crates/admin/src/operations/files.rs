@@ -8,7 +8,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::admin_tasks::format_timestamp;
-use stentor_http::{UploadAdmin, UploadAdminError, UploadedFile};
+use stentor_http::{UploadAdmin, UploadAdminError, UploadedFile, stored_file_name};
 use stentor_xmpp::BareJid;
 
 use super::space::size;
@@ -28,14 +28,27 @@ impl FromStr for UploadName {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_name = |name: &&str| {
-            name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-        };
-        let mut names = text.trim().rsplit("/upload/").filter_map(|rest| rest.split('/').next());
+        let text = text.trim();
+        let mut names = text.rsplit("/upload/").filter_map(|rest| rest.split('/').next());
         names
-            .find(is_name)
-            .map(|name| Self(name.to_owned()))
+            .find(|name| name.len() == 32 && is_url_safe(name))
+            .or_else(|| imported_slot(text))
+            .map(|slot| Self(stored_file_name(slot)))
             .ok_or("specify the file's URL, or its 32-character name")
+    }
+}
+
+fn is_url_safe(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+/// The random part of the URL that an imported file had at its old server: `SCHEME://HOST/PATH/RANDOM/NAME`.
+fn imported_slot(url: &str) -> Option<&str> {
+    let (_, location) = url.split(['?', '#']).next()?.split_once("://")?;
+    let segments: Vec<&str> = location.split('/').collect();
+    match segments.as_slice() {
+        [_host, _path, .., slot, _name] if slot.len() >= 8 && is_url_safe(slot) => Some(*slot),
+        _ => None,
     }
 }
 
@@ -210,6 +223,16 @@ mod tests {
         check("aesgcm://example.org/chat/upload/NAME/upload/a.jpg#0123", true);
         for text in ["", "NAMEx", "../NAME", "https://example.org/NAME/a.jpg"] {
             check(text, false);
+        }
+    }
+
+    #[test]
+    fn old_links_are_read_as_the_names_of_imported_files() {
+        for link in [
+            "https://upload.example.org/file_share/old-random/a.png",
+            "aesgcm://example.org:5443/upload/juliet/old-random/a.png#0123",
+        ] {
+            assert_eq!(link.parse(), Ok(UploadName(stored_file_name("old-random"))), "{link}");
         }
     }
 }

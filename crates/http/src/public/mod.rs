@@ -27,7 +27,7 @@ pub use site::{ExtraRoutes, PublicSite, SiteDomain, SiteDomainSource};
 pub use uploads::{
     AccessKeyReader, AccountFileUsage, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadAdmin,
     UploadAdminError, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings, UploadSlotCheck,
-    UploadedFile, UsageRanking, check_bucket,
+    UploadedFile, UsageRanking, check_bucket, stored_file_name,
 };
 
 use std::net::{IpAddr, SocketAddr};

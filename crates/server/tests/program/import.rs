@@ -158,6 +158,8 @@ fn users_find_their_data_after_an_import() {
         exchange(&server, &request("GET", "/file_share/old-random/a.png", "", ""))
             .ends_with(&"picture ".repeat(100_000))
     );
+    let deleted = server.run_json(&["file", "delete", "https://example.org/file_share/old-random/a.png"]);
+    assert_eq!(deleted["account"], "juliet@example.org");
 }
 
 /// Sends the first batch of Juliet's account to the server, like an import that is then interrupted.

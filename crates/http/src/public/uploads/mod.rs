@@ -36,6 +36,7 @@ pub use settings::{
 pub use signing::{S3AccessKey, S3Bucket};
 pub(super) use storage::UploadError;
 pub use storage::UploadedFile;
+pub use transfer::stored_file_name;
 
 use crate::limits::UNSERVED_DOMAIN_TTL;
 use body::UploadBody;
@@ -175,7 +176,7 @@ impl UploadManager {
 
     /// Serves the file whose URL has this random part, even if the URL was issued by another server.
     pub(super) async fn serve(&self, slot: &str, request: &HttpRequest) -> Result<HttpResponse, UploadError> {
-        let mut response = self.storage.serve(&transfer::file_name(slot), request).await?;
+        let mut response = self.storage.serve(&stored_file_name(slot), request).await?;
         // Dino 0.4 reads an encrypted file until the connection ends, and ignores the file's length.
         if request
             .headers()

@@ -18,7 +18,7 @@ use super::storage::{self, UploadedFile};
 use super::{UploadError, UploadManager, expiry_index};
 
 /// The name of the file whose URL has this random part. In this server's own URLs, that part is the name.
-pub(super) fn file_name(slot: &str) -> String {
+pub fn stored_file_name(slot: &str) -> String {
     match storage::path(slot) {
         Some(_) => slot.to_owned(),
         None => URL_SAFE_NO_PAD.encode(Sha256::digest(slot)).chars().take(32).collect(),
@@ -52,10 +52,13 @@ pub(super) async fn handle_request(
             ));
         }
         FileRequest::Name { account, slot } => {
-            return upload_manager.read_file_name(&account, &file_name(&slot)).await.map(FileResponse::Name);
+            return upload_manager
+                .read_file_name(&account, &stored_file_name(&slot))
+                .await
+                .map(FileResponse::Name);
         }
         FileRequest::Read { slot, offset } => {
-            return match upload_manager.storage.read(&file_name(&slot), offset).await {
+            return match upload_manager.storage.read(&stored_file_name(&slot), offset).await {
                 Err(UploadError::NotFound) => Ok(FileResponse::Missing),
                 part => Ok(FileResponse::Part(STANDARD.encode(part?))),
             };
@@ -92,7 +95,7 @@ fn begin(
     name: Option<String>,
     bytes: u64,
 ) -> FileImport {
-    let file = UploadedFile { account, name: file_name(slot), bytes, time: unix_time() };
+    let file = UploadedFile { account, name: stored_file_name(slot), bytes, time: unix_time() };
     let (parts, mut receiver) = mpsc::channel(1);
     let body = stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok).boxed_local();
     let stored = spawn(async move {
