@@ -14,6 +14,7 @@ use crate::{AdminContext, Caller, ControlError, OperationEntry, OperationResult}
 
 const FORM_TYPE: &str = "http://jabber.org/protocol/admin";
 const ROSTER: &str = "get-user-roster";
+const LAST_LOGIN: &str = "get-user-lastlogin";
 
 /// A command of the specification.
 pub(super) struct StandardCommand {
@@ -112,17 +113,11 @@ pub(super) static STANDARD_COMMANDS: &[StandardCommand] = &[
         ..command(ROSTER, "Get User Roster", "contact.list", &[ACCOUNTS])
     },
     StandardCommand {
-        fixed_fields: &[("limit", "1")],
         results: &[
             ("accountjids", "jid-multi", "Account", |page| column(page, "entries", "jid")),
             ("lastlogin", "text-single", "Last login or logout", last_seen),
         ],
-        ..command(
-            "get-user-lastlogin",
-            "Get User Last Login Time",
-            "user.list",
-            &[CommandField { field: "prefix", ..ACCOUNTS }],
-        )
+        ..command(LAST_LOGIN, "Get User Last Login Time", "user.show", &[ACCOUNTS])
     },
     StandardCommand {
         results: &[("registeredusersnum", "text-single", "Accounts", |output| number(output, "accounts"))],
@@ -372,6 +367,7 @@ impl StandardCommand {
         let mut failures = Vec::new();
         let mut lines = Vec::new();
         let mut output = Value::Null;
+        let mut accounts = Vec::new();
         let calls = match self.diff_calls(form, &self.current_values(context, &caller).await?)? {
             Some(edits) => edits,
             None => self.operation_inputs(form)?.into_iter().map(|input| (self.operation, input)).collect(),
@@ -383,6 +379,7 @@ impl StandardCommand {
             if self.remove_operation().is_none() {
                 context.complete_addresses(&caller, entry, domain, &mut input).await?;
             }
+            accounts.extend(input.get("jid").and_then(Value::as_str).map(str::to_owned));
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
             match context.dispatch(&caller, operation, input.clone()).await {
@@ -403,15 +400,20 @@ impl StandardCommand {
         if self.results.is_empty() {
             return Ok(note(&truncate_lines(&lines, false).join("\n")));
         }
+        if self.node == LAST_LOGIN {
+            // `user.show` has found the account, but only its entry in the list has the time.
+            let input = json!({ "prefix": output.get("jid"), "limit": 1 });
+            output = context.dispatch(&caller, "user.list", input).await?;
+        }
         let items_max =
             form.value(ITEMS_MAX.name).and_then(|text| text.parse().ok()).unwrap_or(CONTROL_PAGE_ENTRIES_MAX);
-        let values_of = |(name, .., values): &ResultField| match self.node {
-            ROSTER => form.values(name).unwrap_or_default().to_vec(),
+        let values_of = |(.., values): &ResultField| match self.node {
+            ROSTER => accounts.clone(),
             _ => values(&output),
         };
         let values: Vec<_> = self.results.iter().map(values_of).collect();
         let is_cut = values.iter().any(|list| list.len() > items_max)
-            || self.fixed_fields.is_empty()
+            || self.node != LAST_LOGIN
                 && output.get("has_more").is_some_and(|has_more| has_more == true);
         let fields = self.results.iter().zip(&values).map(|((name, kind, label, _), values)| {
             let values = values.iter().take(items_max).map(String::as_str).collect();

@@ -73,6 +73,10 @@ fn commands_respond_at_the_domain_and_at_own_address() {
                 "<item jid='ann@example.net' name='Ann' subscription='none'",
             ),
             ("get-user-lastlogin", "accountjids", JULIET, "Z</value>"),
+            ("get-user-lastlogin", "accountjids", "juliet", "Z</value>"),
+            ("get-user-lastlogin", "accountjids", "jul", "<item-not-found"),
+            ("get-user-lastlogin", "accountjids", "ann@example.net", "<value>ann@example.net</value>"),
+            ("get-user-roster", "accountjids", "juliet", "<value>juliet@example.org</value>"),
             ("edit-admin", "", "", "<value>romeo@example.org</value>"),
         ] {
             let response = run(&mut romeo, to, node, field, &[value]);
