@@ -111,7 +111,7 @@ impl Operation for Remove {
         let Self { jid, id } = self;
         let known = known(context, &jid).await?;
         let ids = known.iter().filter_map(|(device, _)| device.id.as_deref());
-        let meant: Vec<_> = ids.filter(|known| known.starts_with(&id)).collect();
+        let meant = matching_ids(ids, &id);
         let whole = match meant[..] {
             [whole] => whole,
             [] => {
@@ -131,6 +131,18 @@ impl Operation for Remove {
 
     fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the device can no longer log in, unless it has the password".to_owned()]
+    }
+}
+
+/// The ids that a typed text can mean. Devices choose their ids, so a whole id may also be the beginning of another.
+fn matching_ids<'a>(ids: impl Iterator<Item = &'a str>, typed: &str) -> Vec<&'a str> {
+    if typed.is_empty() {
+        return Vec::new();
+    }
+    let matches: Vec<&str> = ids.filter(|id| id.starts_with(typed)).collect();
+    match matches.iter().copied().find(|id| *id == typed) {
+        Some(whole) => vec![whole],
+        None => matches,
     }
 }
 
@@ -192,4 +204,18 @@ async fn known(
         )
     };
     Ok(context.send_request(jid, ListDevices {}).await?.all.into_iter().map(read).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whole_id_names_one_device() {
+        let matching = |typed: &str| matching_ids(["phone", "phone2", "laptop"].into_iter(), typed);
+        assert_eq!(matching("phone"), ["phone"]);
+        assert_eq!(matching("ph"), ["phone", "phone2"]);
+        assert_eq!(matching("l"), ["laptop"]);
+        assert!(matching("").is_empty());
+    }
 }
