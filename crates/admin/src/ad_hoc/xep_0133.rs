@@ -413,8 +413,7 @@ impl StandardCommand {
         };
         let values: Vec<_> = self.results.iter().map(values_of).collect();
         let is_cut = values.iter().any(|list| list.len() > items_max)
-            || self.node != LAST_LOGIN
-                && output.get("has_more").is_some_and(|has_more| has_more == true);
+            || self.node != LAST_LOGIN && output.get("has_more").is_some_and(|has_more| has_more == true);
         let fields = self.results.iter().zip(&values).map(|((name, kind, label, _), values)| {
             let values = values.iter().take(items_max).map(String::as_str).collect();
             FormField { name, kind, label, values, ..FormField::default() }

@@ -64,7 +64,7 @@ pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<Console
                 &[("jid", &reporter), ("other", &exact_address(&reported))],
             ),
             request.action("Dismiss", &reports::Dismiss::METADATA, &[("id", &id)]),
-            request.action("Ban", &ban::Ban::METADATA, &[("jid", author.as_ref().unwrap_or(&reported))]),
+            ban_action(request, author.as_deref().unwrap_or(&reported)),
         ];
         let reason = TableCell::badge(capital(&reason), StatusTone::Warn).with_note(comment);
         table.add(
@@ -86,4 +86,12 @@ pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<Console
     ]);
     page.add(with_people(request, table).await?);
     Ok(page)
+}
+
+/// The button that bans a reported account. A domain gets none: the form would read it as the name of a local account.
+fn ban_action(request: &ConsoleRequest, reported: &str) -> Option<PageLink> {
+    if !reported.contains('@') {
+        return None;
+    }
+    request.action("Ban", &ban::Ban::METADATA, &[("jid", reported)])
 }

@@ -416,3 +416,23 @@ fn form_fails_if_the_password_changes_before_it_has_arrived() {
     assert!(response[0].starts_with("HTTP/1.1 403") || is_logged_out, "{response:?}");
     console.stop(&[]);
 }
+
+#[test]
+fn report_about_a_domain_offers_no_ban_of_an_account() {
+    let console = ConsoleFixture::start();
+    let mut juliet = TestClient::online(&console.server, address("console"), &format!("{JULIET}/a"));
+    for reported in ["anna.chen", "bot@far.example"] {
+        let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>";
+        let block =
+            format!("<block xmlns='urn:xmpp:blocking'><item jid='{reported}'>{report}</item></block>");
+        send_iq(&mut juliet, JULIET, "set", &block);
+    }
+    let login = console.log_in_by_link("");
+    let reports = || console.get(&login, "reports").body;
+    wait_for("both reports", || reports().matches("do/report.dismiss").count() == 2);
+    let page = reports();
+    assert!(page.contains("do/user.ban?jid=bot"), "{page}");
+    assert!(!page.contains("do/user.ban?jid=anna.chen"), "{page}");
+    drop(juliet);
+    console.stop(&[]);
+}
