@@ -26,6 +26,8 @@ const FIELDS: &[(&str, &str)] = &[
 ];
 /// Options that do not exist here, each with the value that would need support.
 const UNSUPPORTED_OPTIONS: &[(&str, &str)] = &[
+    ("allow_private_messages_from_visitors", "moderators"),
+    ("allow_private_messages_from_visitors", "nobody"),
     ("allow_query_users", "false"),
     ("allow_visitor_nickchange", "false"),
     ("allow_visitor_status", "false"),

@@ -140,6 +140,17 @@ fn prosody_folder_and_sqlite_give_same_records() {
 }
 
 #[test]
+fn restriction_of_private_messages_from_visitors_is_reported() {
+    for (recipients, is_reported) in [("anyone", false), ("moderators", true), ("nobody", true)] {
+        let options = format!("[{{allow_private_messages_from_visitors,{recipients}}}]");
+        let dump = format!(r#"{TABLES}{{muc_room,{{<<"hall">>,<<"r">>}},{options}}}."#);
+        let (_, report) = pieces(&[("dump", &dump)], "dump").unwrap();
+        let reason = "rooms: there is no option allow_private_messages_from_visitors here";
+        assert_eq!(report.changed.contains_key(reason), is_reported, "{recipients}");
+    }
+}
+
+#[test]
 fn ejabberd_dump_keeps_rooms_anonymous() {
     let archived_message = |room: &str, id: u8| {
         format!(
