@@ -11,10 +11,11 @@ use crate::room::occupants::{AfterListAction, OccupantListTransfer, PresenceDeta
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact};
 use crate::stanza::response::{IqResponse, IqResult};
+use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Now};
-use stentor_xml::{ElementBuilder, ElementRef};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Items of one request.
@@ -39,7 +40,12 @@ impl Room {
         let query = requested
             .into_iter()
             .try_fold(query, |query, list| self.append_admin_list(request, list, query))?;
-        Ok(IqResponse::Payload(query.build()))
+        let list = query.build();
+        // Other servers refuse large stanzas. Everybody else gets the whole list, because few clients ask for a next page.
+        let is_of_other_server = matches!(self.hosts.entity_of(request.from), Some(EntityKey::Domain(_)))
+            && !self.hosts.components.contains_key(request.from.domain());
+        let page = if is_of_other_server { requested_page(&list, request.payload)? } else { None };
+        Ok(IqResponse::Payload(page.unwrap_or(list)))
     }
 
     /// Adds the list of one role or one affiliation to a response.
@@ -417,6 +423,24 @@ impl Room {
             self.set_role(&nick, role, &details, effects);
         }
     }
+}
+
+/// The page of a list that a request asks for (XEP-0059). `None` if the whole list fits in one response.
+fn requested_page(list: &Element, request: &Element) -> Result<Option<Element>, StanzaCondition> {
+    let mut items: Vec<_> =
+        list.children().map(|item| (item.attribute("jid").unwrap_or_default(), item)).collect();
+    let set = paging::keep_page(&mut items, request, |&(_, item)| item_size(item))?;
+    let Some(set) = set else { return Ok(None) };
+    let query = ElementBuilder::new("query", ns::MUC_ADMIN);
+    let query = items.into_iter().map(|(_, item)| item).fold(query, ElementBuilder::child);
+    Ok(Some(query.child(set.root()).build()))
+}
+
+/// An upper bound for the bytes of an item in a list.
+fn item_size(item: ElementRef<'_>) -> usize {
+    let values: Vec<&str> = item.attributes().map(|attribute| attribute.value).collect();
+    let reason = item.child("reason", ns::MUC_ADMIN).map(ElementRef::text);
+    entry_size(&values) + reason.map_or(0, |reason| entry_size(&[reason.as_str()]))
 }
 
 fn kick_details<'a>(actor: Option<&'a str>, reason: Option<&'a str>) -> PresenceDetails<'a> {

@@ -1,6 +1,6 @@
 //! Occupants from other servers. They enter and talk, and are removed when they can no longer be reached.
 
-use super::{A, B, R, configures, join, said, says};
+use super::{A, B, R, administers, configures, join, said, says};
 use crate::Scenario;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_xmpp::StanzaCondition;
@@ -363,4 +363,29 @@ fn room_keeps_few_messages_for_an_absent_server() {
     let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><invite to='tybalt@{THERE}'/></x>");
     scenario.sends(A, &format!("<message to='{R}'>{x}</message>"));
     assert!(scenario.take(A).concat().contains("<resource-constraint "));
+}
+
+#[test]
+fn long_list_reaches_another_server_in_pages() {
+    let (mut scenario, _) = room();
+    administers(&mut scenario, A, "set", "<item affiliation='admin' jid='romeo@there.example'/>");
+    let reason = "x".repeat(200 * 1024);
+    for name in ["one", "three", "two"] {
+        let ban = format!("<item affiliation='outcast' jid='{name}@spam.example'><reason>{reason}</reason></item>");
+        administers(&mut scenario, A, "set", &ban);
+        scenario.clear();
+        scenario.sent_to_remote();
+    }
+    let list = "<item affiliation='outcast'/>";
+    let pages = [("", 2, "three"), ("<after>three@spam.example</after>", 1, "two")];
+    for (after, count, last) in pages {
+        let set = format!("<set xmlns='http://jabber.org/protocol/rsm'>{after}</set>");
+        let query = format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{list}{set}</query>");
+        scenario.arrives(&format!("<iq type='get' id='{last}' from='{ROMEO}' to='{R}'>{query}</iq>"));
+        let page = scenario.sent_to_remote().concat();
+        assert_eq!(page.matches("<reason>").count(), count);
+        assert!(page.contains(&format!("<last>{last}@spam.example</last><count>3</count>")));
+    }
+    administers(&mut scenario, A, "get", list);
+    assert_eq!(scenario.take(A).concat().matches("<reason>").count(), 3);
 }
