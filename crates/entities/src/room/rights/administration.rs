@@ -27,6 +27,15 @@ enum MucAdminChange {
     Affiliation { user: BareJid, to: AffiliationRecord },
 }
 
+impl MucAdminChange {
+    fn as_affiliation(&self) -> Option<(&BareJid, &AffiliationRecord)> {
+        match self {
+            Self::Affiliation { user, to } => Some((user, to)),
+            Self::Role { .. } => None,
+        }
+    }
+}
+
 impl Room {
     /// The people with a role or an affiliation (8.5, 9.2, 9.5, 9.8, 10.5, 10.8).
     pub(crate) fn handle_admin_get(&self, request: RoomRequest<'_>) -> IqResult {
@@ -150,6 +159,8 @@ impl Room {
             Err(error) => return Err(error),
         };
         self.check_owner_remains(&changes)?;
+        let records = changes.iter().filter_map(MucAdminChange::as_affiliation);
+        self.affiliations.check_capacity_after(records.map(|(user, record)| (user, record.affiliation)))?;
 
         let had_occupants = !self.occupants.is_empty();
         let sender = self.participant(from);
@@ -248,7 +259,6 @@ impl Room {
                 }
                 check_affiliation_change(actor.affiliation, self.affiliations.effective(&user), affiliation)?;
                 self.check_group_member_remains(&user, affiliation)?;
-                self.affiliations.check_capacity_for(&user)?;
                 // 9.5: without `nick`, the reserved nickname stays. An empty one removes it. 9.1: outcasts have none.
                 let requested_nick = if item.attribute("jid").is_some() { nick } else { None };
                 let reserved = match requested_nick {

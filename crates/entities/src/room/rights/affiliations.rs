@@ -143,7 +143,18 @@ impl AffiliationTable {
 
     /// Checks that this person has an affiliation, or that there is room for one more.
     pub(crate) fn check_capacity_for(&self, user: &BareJid) -> Result<(), StanzaError> {
-        if self.get(user).is_some() || self.by_jid.len() < AFFILIATIONS_MAX {
+        self.check_capacity_after([(user, RoomAffiliation::Member)])
+    }
+
+    /// Checks that these changes together do not make the table grow beyond its limit.
+    pub(crate) fn check_capacity_after<'a>(
+        &self,
+        changes: impl IntoIterator<Item = (&'a BareJid, RoomAffiliation)>,
+    ) -> Result<(), StanzaError> {
+        let changes: BTreeMap<_, _> = changes.into_iter().collect();
+        let before = changes.keys().filter(|user| self.get(user).is_some()).count();
+        let after = changes.values().filter(|affiliation| **affiliation != RoomAffiliation::None).count();
+        if after <= before || self.by_jid.len() - before + after <= AFFILIATIONS_MAX {
             return Ok(());
         }
         Err(limit::full("members and bans of a room", AFFILIATIONS_MAX))

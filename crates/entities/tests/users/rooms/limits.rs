@@ -135,3 +135,24 @@ fn room_loads_every_stored_occupant() {
         .send_to_room(R, &format!("<message from='{A}' to='{R}' type='groupchat'>{typing}</message>"));
     assert_eq!(sent.len(), 20_002);
 }
+
+#[test]
+fn request_with_many_affiliations_cannot_exceed_the_limit() {
+    let mut scenario = room(&[], &[]);
+    let mut is_refused = |part: &str, content: &str| {
+        let query = format!("<query xmlns='http://jabber.org/protocol/muc#{part}'>{content}</query>");
+        let sent = scenario.send_to_room(R, &format!("<iq type='set' id='q' from='{A}' to='{R}'>{query}</iq>"));
+        sent.iter().any(|sent| String::from_utf8_lossy(&sent.to_bytes()).contains("bans of a room is 10000"))
+    };
+    let bans = |batch: usize, count: usize| -> String {
+        (0..count).map(|number| format!("<item affiliation='outcast' jid='{batch}-{number}@spam.example'/>")).collect()
+    };
+    for batch in 0..39 {
+        assert!(!is_refused("admin", &bans(batch, 250)));
+    }
+    // The owner has an affiliation too.
+    assert!(is_refused("admin", &bans(39, 250)));
+    assert!(!is_refused("admin", &bans(39, 249)));
+    let admins = "<field var='muc#roomconfig_roomadmins'><value>bob@b.example</value></field>";
+    assert!(is_refused("owner", &format!("<x xmlns='jabber:x:data' type='submit'>{admins}</x>")));
+}
