@@ -62,8 +62,13 @@ impl Importer for Room {
                     RoomAffiliation::from_name(affiliation).ok_or("there is no such affiliation")?;
                 // A ban is never dropped for a limit.
                 notes.extend(self.affiliations.check_capacity_for(&user).err().and_then(|error| error.text));
+                let nick = nick.as_deref().filter(|nick| !nick.is_empty());
+                let prepared = nick.and_then(|nick| self.prepare_nick(nick));
+                if nick.is_some() && prepared.is_none() {
+                    notes.push(format!("the nickname of {user} is invalid, so it is not reserved"));
+                }
                 let record = AffiliationRecord {
-                    nick: nick.clone(),
+                    nick: prepared,
                     reason: reason.clone(),
                     ..AffiliationRecord::new(affiliation)
                 };

@@ -13,10 +13,10 @@ use crate::room::{Room, RoomFact};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
-use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, nickname_comparison_key, ns};
 
 /// Items of one request.
 const ITEMS_MAX: usize = 256;
@@ -159,6 +159,7 @@ impl Room {
             Err(error) => return Err(error),
         };
         self.check_owner_remains(&changes)?;
+        self.check_nicks_differ(&changes)?;
         let records = changes.iter().filter_map(MucAdminChange::as_affiliation);
         self.affiliations.check_capacity_after(records.map(|(user, record)| (user, record.affiliation)))?;
 
@@ -264,10 +265,13 @@ impl Room {
                 let reserved = match requested_nick {
                     None => before.and_then(|before| before.nick.clone()),
                     Some("") => None,
-                    Some(nick) if self.affiliations.is_reserved(nick, &user) => {
-                        return Err(StanzaCondition::Conflict.into());
+                    Some(nick) => {
+                        let nick = self.prepare_nick(nick).ok_or(StanzaCondition::BadRequest)?;
+                        if self.affiliations.is_reserved(&nick, &user) {
+                            return Err(StanzaCondition::Conflict.into());
+                        }
+                        Some(nick)
                     }
-                    Some(nick) => Some(nick.to_owned()),
                 };
                 let reserved = if affiliation > RoomAffiliation::None { reserved } else { None };
                 let to = AffiliationRecord { nick: reserved, reason, ..AffiliationRecord::new(affiliation) };
@@ -322,6 +326,20 @@ impl Room {
         let has_owner =
             new_owner || self.affiliations.list(RoomAffiliation::Owner).any(|(owner, _)| stays(owner));
         self.protect_last_owner(has_owner)
+    }
+
+    /// Checks that these changes do not reserve one free nickname for two people.
+    fn check_nicks_differ(&self, changes: &[MucAdminChange]) -> Result<(), StanzaCondition> {
+        let mut holders = BTreeMap::new();
+        for (user, record) in changes.iter().filter_map(MucAdminChange::as_affiliation) {
+            if let Some(nick) = record.nick.as_deref()
+                && self.affiliations.nick_owner(nick).is_none()
+                && holders.insert(nickname_comparison_key(nick), user).is_some_and(|other| other != user)
+            {
+                return Err(StanzaCondition::Conflict);
+            }
+        }
+        Ok(())
     }
 
     /// Gives an occupant another role.

@@ -56,20 +56,22 @@ impl Room {
             return Err(StanzaCondition::BadRequest.into());
         }
         let nick = form.value(NICK).unwrap_or_default();
-        let address = self.jid.with_resource(nick).map_err(|_| StanzaCondition::BadRequest)?;
-        let nick = address.resource();
-        if nick.chars().all(char::is_whitespace) {
-            // 17.1.
-            return Err(StanzaCondition::BadRequest.into());
-        }
-        if self.is_nick_taken(nick, &user) {
+        let nick = self.prepare_nick(nick).ok_or(StanzaCondition::BadRequest)?;
+        if self.is_nick_taken(&nick, &user) {
             return Err(StanzaCondition::Conflict.into());
         }
         self.affiliations.check_capacity_for(&user)?;
         let member = AffiliationRecord::new(affiliation.max(RoomAffiliation::Member));
-        let to = AffiliationRecord { nick: Some(nick.to_owned()), ..member };
+        let to = AffiliationRecord { nick: Some(nick), ..member };
         self.affiliate(now, &user, to, self.actor(from, None), effects);
         Ok(IqResponse::Empty)
+    }
+
+    /// A nickname as an occupant's address has it. `None` if nobody could enter with it (17.1).
+    pub(crate) fn prepare_nick(&self, nick: &str) -> Option<String> {
+        let address = self.jid.with_resource(nick).ok()?;
+        let is_blank = address.resource().chars().all(char::is_whitespace);
+        (!is_blank).then(|| address.resource().to_owned())
     }
 
     fn registration_form(&self, reserved: Option<&str>) -> Element {

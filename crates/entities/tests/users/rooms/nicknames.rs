@@ -1,6 +1,6 @@
-//! A client learns that its nickname was changed when its address was prepared (XEP-0045 7.2.2, 7.6).
+//! Nicknames are prepared like addresses. A client learns if that changes its nickname (XEP-0045 7.2.2, 7.6).
 
-use super::{A, B, R, join, room};
+use super::{A, B, C, R, administers, join, refused, room};
 use crate::Scenario;
 use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, ns};
@@ -31,4 +31,19 @@ fn prepared_nickname_has_status_210() {
     }
     writes(&mut scenario, B, "<presence to='alice@a.example/x\u{FE0F}'/>");
     scenario.assert_received(A, &[&format!("<presence to='{A}' from='{B}'/>")]);
+}
+
+#[test]
+fn admin_reserves_a_prepared_nickname_for_one_person() {
+    let mut scenario = room(&[], &[]);
+    let item = |jid: &str, nick: &str| format!("<item affiliation='member' jid='{jid}' nick='{nick}'/>");
+    administers(&mut scenario, A, "set", &item(B, &"x".repeat(1_024)));
+    scenario.assert_received(A, &[&refused(A, "bad-request")]);
+    administers(&mut scenario, A, "set", &[item(B, "bob"), item(C, "Bob")].concat());
+    scenario.assert_received(A, &[&refused(A, "conflict")]);
+
+    administers(&mut scenario, A, "set", &item(B, "Bob \u{2764}\u{FE0F}"));
+    scenario.clear();
+    scenario.sends(C, &join("Bob \u{2764}\u{FE0F}"));
+    scenario.assert_received(C, &["<presence …type='error'…<conflict …"]);
 }
