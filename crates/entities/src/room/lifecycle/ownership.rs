@@ -142,7 +142,7 @@ impl Room {
             self.emit_fact(now, RoomFact::Changed, effects);
         }
         if (&before.shown_roles, before.shown_max) != (&self.config.shown_roles, self.config.shown_max) {
-            self.invalidate_visibility();
+            self.on_visibility_configured(&before);
         }
         if before.is_moderated && !self.config.is_moderated {
             self.voices.on_unmoderated(effects);

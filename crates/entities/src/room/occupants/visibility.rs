@@ -6,7 +6,7 @@
 use super::presence::PresenceDetails;
 use crate::room::lifecycle::VISIBLE_LIMIT;
 use crate::room::rights::OccupantRole;
-use crate::room::{Room, RoomTimer};
+use crate::room::{Room, RoomConfig, RoomTimer};
 use stentor_engine::Effects;
 
 /// The number of stanzas that are sent at once if many occupants have to be shown or hidden, for example after a
@@ -20,8 +20,15 @@ const BATCH_INTERVAL: u64 = 200;
 pub(crate) struct VisibilityUpdate {
     /// There may be occupants who have to be shown or hidden, or to whom the room has to give voice.
     is_dirty: bool,
+    /// The limit was lowered, and more occupants may still be shown than it allows.
+    is_limit_lowered: bool,
     /// The timer for the rest of the work is set.
     is_timer_set: bool,
+}
+
+/// The most occupants who are shown besides the moderators.
+fn visible_max(config: &RoomConfig) -> usize {
+    if config.shown_max == 0 { VISIBLE_LIMIT } else { config.shown_max }
 }
 
 impl Room {
@@ -36,13 +43,19 @@ impl Room {
 
     /// True if the room can show one more occupant who is not a moderator.
     fn has_visible_capacity(&self) -> bool {
-        let max = if self.config.shown_max == 0 { VISIBLE_LIMIT } else { self.config.shown_max };
+        let max = visible_max(&self.config);
         self.occupants.len() < max || self.occupants.visible_count() < max
     }
 
     /// The configuration has changed who is shown, or who has voice.
     pub(crate) fn invalidate_visibility(&mut self) {
         self.visibility.is_dirty = true;
+    }
+
+    /// The configuration has changed from `before`, which may have shown other occupants.
+    pub(crate) fn on_visibility_configured(&mut self, before: &RoomConfig) {
+        self.visibility.is_limit_lowered |= visible_max(&self.config) < visible_max(before);
+        self.invalidate_visibility();
     }
 
     /// The timer has expired: continues the work.
@@ -65,9 +78,11 @@ impl Room {
         }
         for _ in 0..(BATCH_SIZE / self.occupants.len().max(1)).max(1) {
             let has_visible_capacity = self.has_visible_capacity();
+            self.visibility.is_limit_lowered =
+                self.visibility.is_limit_lowered && self.occupants.visible_count() > visible_max(&self.config);
             let wrong = self.occupants.iter().find_map(|occupant| {
-                let is_visible = self
-                    .is_eligible_for_visibility(occupant.role, has_visible_capacity || occupant.is_visible);
+                let keeps_place = occupant.is_visible && !self.visibility.is_limit_lowered;
+                let is_visible = self.is_eligible_for_visibility(occupant.role, has_visible_capacity || keeps_place);
                 (is_visible != occupant.is_visible).then(|| (occupant.clone(), is_visible))
             });
             let Some((before, is_visible)) = wrong else {

@@ -61,6 +61,15 @@ fn a_large_room_shows_some_of_its_occupants() {
     scenario.assert_received(C, &["<presence …/bob'>…"]);
 }
 
+#[test]
+fn lower_limit_hides_occupants_who_are_shown() {
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    configures(&mut scenario, A, &[("presencemax", "1")]);
+    let got = scenario.take(A).concat();
+    assert!(got.contains("/bob' type='unavailable'"), "{got}");
+    assert_eq!(got.matches("type='unavailable'").count(), 1, "{got}");
+}
+
 /// When a role is no longer shown, its occupants disappear for the others. When it is shown again, they come back.
 #[test]
 fn chosen_roles_are_shown() {
