@@ -184,7 +184,9 @@ impl RoomView<'_, GroupRoomListener> {
     /// Adds or removes a member. A person who leaves the group also loses a higher affiliation. A ban stays. Members
     /// get a bookmark, and no invitation.
     fn sync_member(&mut self, user: &BareJid, is_member: bool, is_announced: bool) {
-        match (is_member, self.affiliations().get(user).map(|record| record.affiliation)) {
+        // A membership by invitation is provisional, and the group's replaces it.
+        let record = self.affiliations().get(user).filter(|record| !(is_member && record.is_invited));
+        match (is_member, record.map(|record| record.affiliation)) {
             (true, None) => {
                 if let Err(error) = self.add_member(user, is_announced) {
                     self.out.limit_reached(error.text.unwrap_or_default());

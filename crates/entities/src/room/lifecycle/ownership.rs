@@ -114,7 +114,8 @@ impl Room {
         let before = self.affiliations.list(RoomAffiliation::Owner).map(|(user, _)| user);
         let has_owner = before.chain(changes.iter().map(|(user, _)| user)).any(is_owner);
         self.protect_last_owner(has_owner)?;
-        self.affiliations.check_capacity_after(changes.iter().map(|(user, affiliation)| (user, *affiliation)))?;
+        self.affiliations
+            .check_capacity_after(changes.iter().map(|(user, affiliation)| (user, *affiliation)))?;
         Ok(changes)
     }
 

@@ -78,11 +78,12 @@ impl Room {
         }
         for _ in 0..(BATCH_SIZE / self.occupants.len().max(1)).max(1) {
             let has_visible_capacity = self.has_visible_capacity();
-            self.visibility.is_limit_lowered =
-                self.visibility.is_limit_lowered && self.occupants.visible_count() > visible_max(&self.config);
+            self.visibility.is_limit_lowered = self.visibility.is_limit_lowered
+                && self.occupants.visible_count() > visible_max(&self.config);
             let wrong = self.occupants.iter().find_map(|occupant| {
                 let keeps_place = occupant.is_visible && !self.visibility.is_limit_lowered;
-                let is_visible = self.is_eligible_for_visibility(occupant.role, has_visible_capacity || keeps_place);
+                let is_visible =
+                    self.is_eligible_for_visibility(occupant.role, has_visible_capacity || keeps_place);
                 (is_visible != occupant.is_visible).then(|| (occupant.clone(), is_visible))
             });
             let Some((before, is_visible)) = wrong else {

@@ -491,3 +491,25 @@ fn directory_and_operator_cannot_edit_each_others_groups() {
     );
     assert_eq!(members(&scenario, "hand"), ["anna"]);
 }
+
+#[test]
+fn invited_account_is_subscribed_when_it_joins_the_group() {
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    sets(&mut scenario, "sales", true, &[ANNA]);
+    operator_request(&mut scenario, "admin", "<item affiliation='owner' jid='anna@a.example'/>");
+    let setting = "<field var='muc#roomconfig_subscribemembers'><value>1</value></field>";
+    operator_request(
+        &mut scenario,
+        "owner",
+        &format!("<x xmlns='jabber:x:data' type='submit'>{setting}</x>"),
+    );
+    assert!(enters(&mut scenario, ANNA));
+    let invite = "<x xmlns='http://jabber.org/protocol/muc#user'><invite to='bert@a.example'/></x>";
+    scenario.sends(ANNA, &format!("<message to='{ROOM}'>{invite}</message>"));
+    let request =
+        format!("<iq type='get' id='s' to='{ROOM}'><subscriptions xmlns='urn:xmpp:mucsub:0'/></iq>");
+    assert!(!exchange(&mut scenario, ANNA, &request).contains("bert@a.example"));
+
+    sets(&mut scenario, "sales", true, &[ANNA, BERT]);
+    assert!(exchange(&mut scenario, ANNA, &request).contains("bert@a.example"));
+}

@@ -141,11 +141,14 @@ fn request_with_many_affiliations_cannot_exceed_the_limit() {
     let mut scenario = room(&[], &[]);
     let mut is_refused = |part: &str, content: &str| {
         let query = format!("<query xmlns='http://jabber.org/protocol/muc#{part}'>{content}</query>");
-        let sent = scenario.send_to_room(R, &format!("<iq type='set' id='q' from='{A}' to='{R}'>{query}</iq>"));
+        let sent =
+            scenario.send_to_room(R, &format!("<iq type='set' id='q' from='{A}' to='{R}'>{query}</iq>"));
         sent.iter().any(|sent| String::from_utf8_lossy(&sent.to_bytes()).contains("bans of a room is 10000"))
     };
     let bans = |batch: usize, count: usize| -> String {
-        (0..count).map(|number| format!("<item affiliation='outcast' jid='{batch}-{number}@spam.example'/>")).collect()
+        (0..count)
+            .map(|number| format!("<item affiliation='outcast' jid='{batch}-{number}@spam.example'/>"))
+            .collect()
     };
     for batch in 0..39 {
         assert!(!is_refused("admin", &bans(batch, 250)));

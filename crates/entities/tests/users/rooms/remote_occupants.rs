@@ -371,7 +371,8 @@ fn long_list_reaches_another_server_in_pages() {
     administers(&mut scenario, A, "set", "<item affiliation='admin' jid='romeo@there.example'/>");
     let reason = "x".repeat(200 * 1024);
     for name in ["one", "three", "two"] {
-        let ban = format!("<item affiliation='outcast' jid='{name}@spam.example'><reason>{reason}</reason></item>");
+        let ban =
+            format!("<item affiliation='outcast' jid='{name}@spam.example'><reason>{reason}</reason></item>");
         administers(&mut scenario, A, "set", &ban);
         scenario.clear();
         scenario.sent_to_remote();
