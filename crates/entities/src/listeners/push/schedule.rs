@@ -129,9 +129,17 @@ impl PushView<'_> {
         let mut bookmarks = bookmarks.iter();
         triggers.retain(|trigger| {
             let bookmark = item::parse_item(bookmarks.next()).and_then(|item| item.payload());
-            bookmark.is_none_or(|bookmark| !is_muted(self.jid(), &bookmark, trigger.stanza()))
+            let nicknames = self.nicknames_in(trigger.chat());
+            bookmark.is_none_or(|bookmark| !is_muted(self.jid(), &bookmark, &nicknames, trigger.stanza()))
         });
         self.wake(self.now.unix, &clients, triggers);
+    }
+
+    /// The nicknames that the account's clients and its subscription have in this room.
+    fn nicknames_in(&self, room: &str) -> Vec<&str> {
+        let of_clients = self.clients().iter().filter_map(|client| client.occupant_jid(room)?.resource());
+        let subscription = self.all_listeners().subscriptions().get(room);
+        of_clients.chain(subscription.map(|subscription| subscription.nick.as_str())).collect()
     }
 
     /// Wakes these clients for these messages.

@@ -20,8 +20,14 @@ fn match_rank(setting: &ElementRef<'_>) -> Option<u8> {
 
 /// True if the owner of a bookmark wants no notification of this message. Without a setting, there are always
 /// notifications (3). The defaults for public rooms do not apply, since this module cannot tell whether a room is
-/// public. A message whose stanza is not known any more may have been a mention.
-pub(super) fn is_muted(own: &BareJid, bookmark: &Element, stanza: Option<&Stanza>) -> bool {
+/// public. A message whose stanza is not known any more may have been a mention. `nicknames` are those that the account
+/// has in the room now. The bookmark can have another one, or none.
+pub(super) fn is_muted(
+    own: &BareJid,
+    bookmark: &Element,
+    nicknames: &[&str],
+    stanza: Option<&Stanza>,
+) -> bool {
     let notify = bookmark
         .child("extensions", ns::BOOKMARKS)
         .and_then(|extensions| extensions.child("notify", SETTINGS_NS));
@@ -32,9 +38,12 @@ pub(super) fn is_muted(own: &BareJid, bookmark: &Element, stanza: Option<&Stanza
         Some("never") => true,
         Some("on-mention") => {
             let nick = bookmark.child("nick", ns::BOOKMARKS).map(ElementRef::text);
-            stanza.is_some_and(|stanza| {
-                stanza.message_type() == MessageType::Groupchat && !mentions(own, nick.as_deref(), stanza)
-            })
+            let is_mention = |stanza: &Stanza| {
+                mentions(own, nick.as_deref(), stanza)
+                    || nicknames.iter().copied().any(|nickname| mentions(own, Some(nickname), stanza))
+            };
+            stanza
+                .is_some_and(|stanza| stanza.message_type() == MessageType::Groupchat && !is_mention(stanza))
         }
         _ => false,
     }

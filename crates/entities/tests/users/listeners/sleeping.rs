@@ -242,3 +242,21 @@ fn delayed_room_message_wakes_the_phone() {
     scenario.advance_time(5);
     assert_eq!(woken(&mut scenario), [true]);
 }
+
+#[test]
+fn mention_of_the_current_nickname_wakes_although_the_bookmark_has_another() {
+    let (mut scenario, _) = sleeping_phone(UserLimits::default());
+    let notify = "<notify xmlns='urn:xmpp:notification-settings:1'><on-mention/></notify>";
+    let bookmark = format!(
+        "<conference xmlns='urn:xmpp:bookmarks:1'><nick>jules</nick><extensions>{notify}</extensions></conference>"
+    );
+    let publish =
+        format!("<publish node='urn:xmpp:bookmarks:1'><item id='{ROOM}'>{bookmark}</item></publish>");
+    let pubsub = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub'>{publish}</pubsub>");
+    scenario.come_online(&[DESKTOP]);
+    scenario.sends(DESKTOP, &format!("<iq type='set' id='p'>{pubsub}</iq>"));
+    says(&mut scenario, "dinner");
+    assert!(woken(&mut scenario).is_empty());
+    says(&mut scenario, "juliet");
+    assert_eq!(woken(&mut scenario), [true]);
+}
