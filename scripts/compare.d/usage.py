@@ -43,6 +43,12 @@ def resident(pid: int) -> int:
     return int(found[1]) * 1024 if found else 0
 
 
+def anonymous(pid: int) -> int:
+    """The resident bytes of one process without the pages of files, which the kernel may evict at any time."""
+    found = re.search(r"^RssAnon:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
+    return int(found[1]) * 1024 if found else 0
+
+
 def wait_until_quiet(pids: list[int], seconds_max: float) -> float:
     """Waits until the processes are at rest, and returns for how many seconds they were busy."""
     began, before = time.monotonic(), cpu(pids)

@@ -2,6 +2,8 @@
 
 The embedded store is at least ten times as large as its cache. Meanwhile, retention removes one day of history after
 the other, and further accounts are registered, used and deleted. After all users have left, the server stays idle.
+"Memory" is anonymous memory (RssAnon), without the pages of the program's file. The run also fails if retention has
+deleted nothing.
 
 STENTOR_PROGRAM and STENTOR_LOAD name the programs. Otherwise they are those of `cargo build --profile dist`.
 
@@ -14,6 +16,7 @@ import dataclasses
 import json
 import re
 import statistics
+import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -21,7 +24,7 @@ from pathlib import Path
 from typing import Any
 
 import chart
-from bench import FAILURES, Bench, Failed, faults, say
+from bench import FAILURES, Bench, Failed, child, faults, say
 from deployment import HTTP
 from figures import Figure
 from generator import Generator
@@ -36,8 +39,6 @@ MEBIBYTE = 1 << 20
 STORE_TO_CACHE = 10
 # The history, and how much of it is left when retention has done its last step.
 HISTORY_DAYS, RETAINED_DAYS = 30, 20
-# The embedded store's buffer for recent writes, which the setting `cache_bytes` does not include.
-WRITE_BUFFER_BYTES = 64 * MEBIBYTE
 # The part of a day for which a temporary account is used.
 TEMPORARY_DAYS = 0.1
 SAMPLE_SECONDS_MAX = 10
@@ -108,7 +109,7 @@ class Soak:
             server = self.new_server(ending)
             ending.enter_context(server.running())
             usage.wait_until_quiet(server.pids(), 30)
-            return int(sum(usage.resident(member.process.pid) for member in self.members_of(server)))
+            return int(sum(usage.anonymous(member.process.pid) for member in self.members_of(server)))
 
     def fill(self) -> None:
         say(f"filling the store with {HISTORY_DAYS} days of {self.options.users} users")
@@ -120,6 +121,22 @@ class Soak:
         if retained < STORE_TO_CACHE * self.cache_bytes:
             raise Failed(f"the store keeps {retained / MEBIBYTE:.0f} MiB, which is less than {STORE_TO_CACHE} times "
                          "its cache: raise --users, or lower --cache-megabytes")
+
+    def stored_history(self) -> int:
+        """How many entries of the history the store has. A backup shows them, whereas a query hides expired ones."""
+        member = self.members[0]
+        command = [self.bench.stentor, "--config", str(member.folder / "stentor.toml"), "backup", "-"]
+        count = 0
+        with child(command, stdout=subprocess.PIPE) as backup:
+            assert backup.stdout
+            for line in backup.stdout:
+                entry = json.loads(line).get("entry")
+                # An ID begins with the time.
+                if entry and entry["id"] >> 10 < self.server.history.end:
+                    count += 1
+            if backup.wait():
+                raise Failed("stentor backup has failed, so the work of retention is unknown")
+        return count
 
     def configure_members(self, old: str, new: str) -> None:
         for member in self.members:
@@ -162,7 +179,7 @@ class Soak:
             raise Failed(f"the server has ended:\n{(ended[0].folder / 'output.log').read_text()[-2000:]}")
         pids = [member.process.pid for member in self.members]
         sample: Sample = {
-            "minute": (time.monotonic() - self.began) / 60, "memory": sum(map(usage.resident, pids)),
+            "minute": (time.monotonic() - self.began) / 60, "memory": sum(map(usage.anonymous, pids)),
             "open_files": sum(len(list(Path(f"/proc/{pid}/fd").iterdir())) for pid in pids),
             "disk": self.server.disk_bytes(), "cpu_seconds": usage.cpu(self.server.pids()),
         }
@@ -211,6 +228,7 @@ class Soak:
     def run(self) -> list[Figure]:
         self.results["fresh_memory"] = self.fresh_memory()
         self.fill()
+        self.results["history_before"] = self.stored_history()
         with self.server.running(), contextlib.ExitStack() as ending:
             usage.wait_until_quiet(self.server.pids(), 30)
             self.began = time.monotonic()
@@ -222,13 +240,14 @@ class Soak:
             while (remaining := end - time.monotonic()) > 0:
                 time.sleep(min(self.interval, remaining))
                 self.record_sample()
+            self.results["history_after"] = self.stored_history()
         figures = list(self.figures())
         self.results["figures"] = [dataclasses.asdict(figure) for figure in figures]
         self.save()
         return figures
 
-    def mean_memory(self, first_minute: float, last_minute: float) -> float:
-        values = [sample["memory"] for sample in self.samples if first_minute <= sample["minute"] <= last_minute]
+    def mean(self, name: str, first_minute: float, last_minute: float) -> float:
+        values = [sample[name] for sample in self.samples if first_minute <= sample["minute"] <= last_minute]
         if not values:
             raise Failed("the run was too short for its figures: raise --minutes")
         return statistics.mean(values)
@@ -237,18 +256,25 @@ class Soak:
         """In an hour, the windows are minutes 10 to 20 and the last ten. A shorter run has shorter windows."""
         window = min(10, self.options.minutes / 6)
         wrong = faults(self.results["report"])
-        early = self.mean_memory(window, 2 * window)
-        late = self.mean_memory(self.options.minutes - window, self.options.minutes)
+        windows = [(window, 2 * window), (self.options.minutes - window, self.options.minutes)]
+        early, late = (self.mean("memory", *minutes) for minutes in windows)
+        early_memtables, late_memtables = (self.mean("holder memtables", *minutes) for minutes in windows)
+        detail = (f"{late / 1e6:.0f} MB against {early / 1e6:.0f} MB, with {late_memtables / 1e6:.0f} and "
+                  f"{early_memtables / 1e6:.0f} MB of memtables; {self.deleted_accounts} accounts deleted")
         yield Figure(
             f"memory in the last {window:.3g} minutes, against minutes {window:.3g} to {2 * window:.3g}", late / early,
-            1.1, 1.0, f"{late / 1e6:.0f} MB against {early / 1e6:.0f} MB; {self.deleted_accounts} accounts deleted",
-            faults=str(wrong) if wrong else "")
+            1.1, 1.0, detail, faults=str(wrong) if wrong else "")
         fresh, idle = self.results["fresh_memory"], self.samples[-1]["memory"]
-        caches = self.cache_bytes and self.cache_bytes + WRITE_BUFFER_BYTES
+        caches = self.cache_bytes + self.samples[-1]["holder memtables"]
         yield Figure(
             f"memory {self.options.idle_minutes:g} minutes after all have left, less the store's configured caches, "
             "against a fresh start", max(0, idle - caches) / fresh, 3, 1.5,
             f"{idle / 1e6:.0f} MB less {caches / 1e6:.0f} MB, against {fresh / 1e6:.0f} MB")
+        before, after = self.results["history_before"], self.results["history_after"]
+        # The server may keep an entry for a day after it has expired.
+        expired = before * (HISTORY_DAYS - self.archive_days - 1) // HISTORY_DAYS
+        yield Figure("entries of the history that retention has deleted", before - after, 1, max(1, expired),
+                     f"{after:,} of {before:,} are left, with archive_days = {self.archive_days}", is_more_better=True)
 
 
 def plot(samples: list[Sample]) -> str:
@@ -256,7 +282,7 @@ def plot(samples: list[Sample]) -> str:
         return [(sample["minute"], sample[name] / unit) for sample in samples if name in sample]
 
     holders = sorted({name for sample in samples for name in sample if name.startswith("holder ")})
-    memory = {"resident": line("memory", 1e6)} | {name.removeprefix("holder "): line(name, 1e6) for name in holders}
+    memory = {"anonymous": line("memory", 1e6)} | {name.removeprefix("holder "): line(name, 1e6) for name in holders}
     return chart.lines({
         "memory, MB": memory, "open files": {"all members": line("open_files")},
         "disk, MB": {"store": line("disk", 1e6)},
