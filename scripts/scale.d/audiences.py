@@ -21,10 +21,12 @@ from servers import DOMAIN
 
 ITEMS = 5
 CHATTING = 20
+# A generator reports its progress so often, so its start is noticed that much later.
+PROGRESS_SECONDS = 1
 PUBSUB = "xmlns='http://jabber.org/protocol/pubsub'"
 SERVICE, ROOM = f"pubsub.{DOMAIN}", f"hall@rooms.{DOMAIN}"
 # Clients wait so long for their next item, while the others log in on the same cores.
-PATIENCE = ["--patience", 240, "--login-timeout", 120, "--login-concurrency", 50]
+PATIENCE = ["--patience", 600, "--login-timeout", 120, "--login-concurrency", 50]
 
 
 def form(field: str, value: object) -> str:
@@ -71,21 +73,30 @@ class Audience:
                       or all(generator.has_ended() for generator in self.generators),
                       lambda: f"{self.count('received'):,} of {items * self.total:,} have arrived")
 
-    def beside_chat(self, send: Callable[[int], object]) -> str:
-        """Sends the first two items, and describes what others notice."""
-        def chat() -> list[str]:
-            return self.cluster.load_command("chat", "--first", self.total, "--clients", CHATTING, "--rate", 100,
-                                             "--seconds", self.sizes.seconds)
+    def beside_chat(self, send: Callable[[int], object]) -> tuple[float, str]:
+        """Sends the first two items. Returns others' p99 during the second against that before, and the details.
+        The first item shows how long others have to chat to cover the second."""
+        def chat(seconds: float) -> Generator:
+            return Generator(self.bench, self.ending, self.cluster.load_command(
+                "chat", "--first", self.total, "--clients", CHATTING, "--rate", 100, "--seconds", seconds))
 
-        before = clean(Generator(self.bench, self.ending, chat()).report())["latency_milliseconds"]
-        chatting = Generator(self.bench, self.ending, chat())
+        def deliver(number: int) -> float:
+            began = time.monotonic()
+            send(number)
+            self.wait_for(number + 1)
+            return time.monotonic() - began
+
+        before = clean(chat(self.sizes.seconds).report())["latency_milliseconds"]
+        first_seconds = deliver(0)
+        chat_seconds = math.ceil(first_seconds) + PROGRESS_SECONDS
+        chatting = chat(chat_seconds)
         chatting.wait_until_working()
-        send(0)
-        send(1)
-        seconds = self.wait_for(2)
+        second_seconds = deliver(1)
         during = clean(chatting.report())["latency_milliseconds"]
-        return (f"two reached all in {seconds:.0f} s; others' p99 was {during['p99']:,.0f} ms meanwhile, and "
-                f"{before['p99']:,.0f} ms before")
+        detail = (f"{during['p99']:,.1f} ms against {before['p99']:,.1f} ms; longest {during['max']:,.0f} ms in "
+                  f"{chat_seconds} s of chat; the first reached all in {first_seconds:.0f} s, and the second, during "
+                  f"the chat, in {second_seconds:.0f} s")
+        return during["p99"] / before["p99"], detail
 
     def figure(self, title: str, detail: str) -> Figure:
         self.wait_for(ITEMS)
@@ -105,14 +116,15 @@ def node(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[F
         item = f"<item>{numbered(number)}</item>"
         audience.owner.result(to, f"<pubsub {PUBSUB}><publish node='news'>{item}</publish></pubsub>")
 
-    detail = audience.beside_chat(publish)
+    slowdown, detail = audience.beside_chat(publish)
+    yield Figure(f"others' p99 during an item to {audience.total:,}, against before", slowdown, 3, 1.5, detail)
     for number in range(2, ITEMS - 1):
         publish(number)
     time.sleep(1)
     audience.cluster.members[0].kill()
     # So each client of that member has to come back.
     publish(ITEMS - 1)
-    detail += f"; three more took {audience.wait_for(ITEMS):.0f} s after the kill"
+    detail = f"the last three items took {audience.wait_for(ITEMS):.0f} s after the kill"
     yield audience.figure("clients that get each item of one node, once and in order, while a member is killed", detail)
 
 
@@ -128,7 +140,7 @@ def room(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[F
         audience.owner.send(f"<message to='{ROOM}' type='groupchat' id='said'>{content}</message>")
         audience.owner.read_until("said")
 
-    detail = audience.beside_chat(say)
+    _, detail = audience.beside_chat(say)
     for number in range(2, ITEMS):
         say(number)
-    yield audience.figure("clients that get each message of one room, once and in order", detail)
+    yield audience.figure("clients that get each message of one room, once and in order", f"others' p99 was {detail}")

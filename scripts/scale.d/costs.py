@@ -1,6 +1,7 @@
 """The rows that compare the CPU time and memory of this program with those of another."""
 
 import contextlib
+import dataclasses
 import os
 import time
 from collections.abc import Iterator
@@ -27,6 +28,8 @@ ORDINARY_RATE = 200
 SLOWER_MAX = 1.1
 # The runs of each row of CPU time. The ratio of a single one is off by up to a tenth.
 RUNS = 5
+# The limit for archived messages is tighter, so their row has more runs.
+ARCHIVED_SLOWER_MAX, ARCHIVED_AIM, ARCHIVED_RUNS = 1.05, 0.9, 11
 # These rows of scripts/compare take minutes to prepare.
 HUGE = {features.HUGE, 2_000}
 # A short run before a row of memory. It loads the code, whose pages would count as memory of the clients.
@@ -66,6 +69,14 @@ def previous(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure
         yield from beside(bench, sizes, program, kind, COMPARE["rows"](lengths(sizes)))
 
 
+def previous_archived(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    """Each program's store has the newest format level that the program knows."""
+    row = Row("CPU per archived message at full load", "us", cpu, "chat", "--clients", 100, "--sm",
+              "--seconds", sizes.seconds)
+    for figure in beside(bench, sizes, program, StentorArchive, [row], ARCHIVED_RUNS):
+        yield dataclasses.replace(figure, must=ARCHIVED_SLOWER_MAX, aim=ARCHIVED_AIM)
+
+
 def previous_cluster(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
     yield from beside(bench, sizes, program, StentorCluster, COMPARE["rows"](lengths(sizes)))
     yield from beside(bench, sizes, program, StentorClusterKept, COMPARE["archived_rows"](lengths(sizes)))
@@ -88,7 +99,8 @@ def is_of_memory(row: Any) -> bool:
     return bool(row.lines[0][1] == "B")
 
 
-def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: list[Any]) -> Iterator[Figure]:
+def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: list[Any],
+           runs: int = RUNS) -> Iterator[Figure]:
     """Measures rows of scripts/compare with both programs. Both get the load at the same time, on the same core.
     So whatever slows the machine slows both alike."""
     if not program:
@@ -107,7 +119,7 @@ def beside(bench: Bench, sizes: Sizes, program: str | None, kind: Any, rows: lis
             with new.running(), old.running():
                 for process in (*new.pids(), *old.pids()):
                     confine(process, max(os.sched_getaffinity(0)))
-                yield from (compared(row, new, old, 1 if sizes.is_small else RUNS) for row in group)
+                yield from (compared(row, new, old, 1 if sizes.is_small else runs) for row in group)
 
 
 def confine(process: int, core: int) -> None:
@@ -140,8 +152,11 @@ def compared(row: Any, new: Any, old: Any, repeat: int) -> Figure:
     wrong = {kind: count for report, _ in runs for kind, count in faults(report).items()}
     pairs = sorted(((figure(ours), figure(theirs)) for ours, theirs in runs), key=ratio)
     ours, theirs = pairs[len(pairs) // 2]
-    return Figure(f"{title} ({new.name}), against the earlier program", ratio((ours, theirs)),
-                  SLOWER_MAX, 1, f"{show(ours, unit)} against {show(theirs, unit)}", faults=str(wrong or ""))
+    detail = f"{show(ours, unit)} against {show(theirs, unit)}"
+    if len(pairs) > 1:
+        detail += f"; {len(pairs)} pairs from {ratio(pairs[0]):.2f} to {ratio(pairs[-1]):.2f}"
+    return Figure(f"{title} ({new.name}), against the earlier program", ratio((ours, theirs)), SLOWER_MAX, 1, detail,
+                  faults=str(wrong or ""))
 
 
 def settle_databases(*servers: Any) -> None:

@@ -9,6 +9,8 @@ import chart
 import day
 import figures
 import sizing
+import threads
+from rows import faults
 
 TITLES = {
     "ordinary": "CPU per chat message, 200 per second",
@@ -23,6 +25,8 @@ TITLES = {
     "faults": "lost, duplicated, out of order or refused",
 }
 HEADLINES = ["ordinary", "few", "login", "memory"]
+# The rows of scripts/scale that have a table of their own.
+LATENCY_ROWS = ["stalls", "node"]
 # The README shows so many rows of the day, for these servers.
 DAY_HEADLINES, DAY_SERVERS = 3, ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
 
@@ -48,10 +52,10 @@ def table(lines: list[list[str]]) -> str:
     return "".join([head, "|---|" + "---:|" * (len(lines[0]) - 1) + "\n", *rest])
 
 
-def comparison(corner: str, columns: Columns, names: list[str]) -> str:
-    names = [name for name in names if all(name in costs for costs in columns.values())]
+def comparison(columns: Columns) -> str:
+    names = [name for name in TITLES if all(name in costs for costs in columns.values())]
     lines = [[TITLES[name], *(cell(name, costs) for costs in columns.values())] for name in names]
-    return table([[corner, *columns], *lines])
+    return table([["", *columns], *lines])
 
 
 def origin(results: dict[str, Any]) -> str:
@@ -65,17 +69,11 @@ def origin(results: dict[str, Any]) -> str:
 
 def blocks(results: dict[str, Any], scale: dict[str, Any] | None) -> dict[str, dict[str, str]]:
     """The texts for each page, by the names of their marks."""
-    archiving: Columns = results["archiving"]
-    headline = {f"{name} {results['versions'].get(name, '')}".strip(): archiving[name]
-                for name in ("Prosody", "ejabberd", "Stentor")}
     return {
-        "README.md": {
-            "figures": comparison(f"measured on {results['machine']['cores']} cores", headline, HEADLINES),
-        },
         "docs/benchmarks.md": {
             "machine": origin(results),
-            "default settings": comparison("", archiving, list(TITLES)),
-            "in memory": comparison("", results["in_memory"], list(TITLES)),
+            "default settings": comparison(results["archiving"]),
+            "in memory": comparison(results["in_memory"]),
             **({"large deployments": large(scale["rows"])} if scale else {}),
         },
     }
@@ -96,8 +94,7 @@ def day_blocks(results: dict[str, Any]) -> dict[str, dict[str, str]]:
                     "[a day](docs/benchmarks.md#a-day). Prosody and ejabberd use PostgreSQL.")
     return {
         "README.md": {
-            "day": f"{textwrap.fill(introduction, 120)}\n\n{day.markdown(headline, 'a day', DAY_HEADLINES)}\n"
-                   "The cost of single operations:\n",
+            "day": f"{textwrap.fill(introduction, 120)}\n\n{day.markdown(headline, 'a day', DAY_HEADLINES)}",
         },
         "docs/benchmarks.md": {"day": f"{textwrap.fill(conditions, 120)}\n\n{day.markdown(servers)}"},
         "docs/sizing.md": {
@@ -110,7 +107,8 @@ def day_blocks(results: dict[str, Any]) -> dict[str, dict[str, str]]:
 
 def large(rows: dict[str, Any]) -> str:
     """The many rows that compare two releases say nothing about today's, so they are left out."""
-    return figures.markdown({name: row for name, row in rows.items() if not name.startswith("previous")})
+    return figures.markdown({name: row for name, row in rows.items()
+                             if not name.startswith("previous") and name not in LATENCY_ROWS})
 
 
 def replaced(page: str, name: str, text: str) -> str:
@@ -140,6 +138,28 @@ def save(root: Path, files: dict[str, str]) -> list[str]:
 def write_day(root: Path, results: dict[str, Any]) -> list[str]:
     """Writes all files or none, and returns their names."""
     return save(root, updated(root, day_blocks(results)))
+
+
+def write_latency(root: Path, rows: dict[str, Any]) -> list[str]:
+    """`rows` are results of scripts/scale."""
+    measured = {name: rows[name] for name in LATENCY_ROWS if name in rows}
+    if not measured:
+        raise ValueError(f"none of these rows was measured: {', '.join(LATENCY_ROWS)}")
+    return save(root, updated(root, {"docs/benchmarks.md": {"latency": figures.markdown(measured)}}))
+
+
+def write_threads(root: Path, results: list[dict[str, Any]]) -> list[str]:
+    """`results` are those of `scripts/compare --tables threads`."""
+    names = [kind.name for kind in threads.KINDS.values()]
+    lines = [["", "default threads", "7 threads", "ratio"]]
+    for result in results:
+        if list(result["figures"]) != names:
+            raise ValueError("the results are not those of both servers of `./scripts/compare --tables threads`")
+        if any(faults(report) for reports in result["reports"].values() for report in reports):
+            raise ValueError(f"a run had errors: {result['title']}")
+        default, many = result["figures"].values()
+        lines.append([result["title"], show("cpu", default), show("cpu", many), f"{many / default:.2f}"])
+    return save(root, updated(root, {"docs/benchmarks.md": {"threads": table(lines)}}))
 
 
 def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
