@@ -43,15 +43,19 @@ impl AddressRange {
     }
 }
 
-/// Prepares the beginning of an address as a whole address is prepared (RFC 7622). The domain may be incomplete, so
-/// each of its labels is prepared by itself.
+/// Prepares the beginning of an address as a whole address is prepared (RFC 7622).
 fn prepare_prefix(prefix: &str) -> String {
     let Some((local, domain)) = prefix.split_once('@') else {
         return prepare_part(prefix, prepare_localpart);
     };
+    format!("{}@{}", prepare_part(local, prepare_localpart), prepare_domain_prefix(domain))
+}
+
+/// Prepares the beginning of a domain. It may be incomplete, so each of its labels is prepared by itself.
+pub(crate) fn prepare_domain_prefix(domain: &str) -> String {
     let labels: Vec<String> =
         domain.split('.').map(|label| prepare_part(label, prepare_domainpart)).collect();
-    format!("{}@{}", prepare_part(local, prepare_localpart), labels.join("."))
+    labels.join(".")
 }
 
 /// Prepares one part of a prefix. An invalid part is only put in lower case, because a valid one may begin with it.

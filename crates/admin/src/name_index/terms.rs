@@ -9,6 +9,7 @@ use stentor_entities::fold_for_search;
 use stentor_xmpp::BareJid;
 
 use crate::limits::{NAME_TERM_BYTES_MAX, NAME_TERMS_MAX};
+use crate::range::prepare_domain_prefix;
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|character: char| !character.is_alphanumeric()).filter(|word| !word.is_empty())
@@ -53,7 +54,7 @@ pub(super) struct NameQuery {
 impl NameQuery {
     pub(super) fn new(text: &str) -> Self {
         let (name, domain) = text.split_once('@').unwrap_or((text, ""));
-        Self { spellings: spellings(name), domain: domain.trim().to_lowercase() }
+        Self { spellings: spellings(name), domain: prepare_domain_prefix(domain.trim()) }
     }
 
     /// The beginnings of the terms to look up: the longest word of each spelling.
@@ -73,6 +74,14 @@ impl NameQuery {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn domain_is_found_in_any_spelling() {
+        let account = BareJid::new(Some("anna"), "bücher.example").unwrap();
+        for typed in ["anna@xn--bcher-kva.example", "anna@BU\u{308}", "anna@"] {
+            assert!(NameQuery::new(typed).matches(&account, "anna"), "{typed}");
+        }
+    }
 
     #[test]
     fn any_part_of_a_name_or_address_is_found() {
