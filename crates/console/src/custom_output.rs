@@ -120,8 +120,13 @@ async fn add_custom(
                     if is_offered { action(label, metadata, &[("node", &node)]) } else { None }
                 };
                 let is_owner = affiliation.as_deref() == Some("owner");
+                let publish = if is_owner {
+                    request.action("Publish", &sending::Publish::METADATA, &[("from", jid), ("node", &node)])
+                } else {
+                    None
+                };
                 let actions = [
-                    action("Publish", &sending::Publish::METADATA, is_owner),
+                    publish,
                     action("Unsubscribe", &nodes::Unsubscribe::METADATA, subscription.is_some()),
                     action("Delete", &nodes::Delete::METADATA, is_owner),
                 ];

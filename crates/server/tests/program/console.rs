@@ -436,3 +436,14 @@ fn report_about_a_domain_offers_no_ban_of_an_account() {
     drop(juliet);
     console.stop(&[]);
 }
+
+#[test]
+fn button_to_publish_names_the_account() {
+    let console = ConsoleFixture::start();
+    let login = console.log_in_by_link("");
+    assert_eq!(console.post(&login, "do/node.create", &format!("jid={JULIET}&node=news")).status, 303);
+    let nodes = || console.get(&login, &format!("do/node.list?jid={JULIET}")).body;
+    wait_for("the node", || nodes().contains("do/node.publish"));
+    assert!(nodes().contains("do/node.publish?from=juliet"));
+    console.stop(&[]);
+}
