@@ -22,8 +22,8 @@ pub struct ProviderIdentity {
     pub name: Option<String>,
     /// An id that the provider never gives to anybody else. With it, a name that is used again opens no old account.
     pub id: Option<String>,
-    /// When the password last changed, in any form in which a later time is a longer or a greater text. It is empty if
-    /// the provider reports such changes, but knows of none.
+    /// When the password last changed, as a decimal number or as LDAP's generalized time. It is empty if the provider
+    /// reports such changes, but knows of none.
     pub password_changed: Option<String>,
     /// Names the source of the id. Ids of two sources are never compared. It is stored, so its form must not change.
     pub issuer: String,

@@ -43,7 +43,13 @@ pub struct ExternalIdentity {
 
 /// True if a provider names a later change of the password than the known one. A replica that lags names an earlier one.
 pub fn is_later(named: Option<&str>, known: Option<&str>) -> bool {
-    named.map(|time| (time.len(), time)) > known.map(|time| (time.len(), time))
+    named.map(time_sort_key) > known.map(time_sort_key)
+}
+
+/// Orders decimal numbers, and LDAP's generalized times. The length of a fraction says nothing about the time.
+fn time_sort_key(time: &str) -> (usize, &str) {
+    let whole_length = time.find(['.', 'Z']).unwrap_or(time.len());
+    (whole_length, time)
 }
 
 impl ExternalIdentity {
@@ -230,5 +236,26 @@ impl User {
         let text = "The accounts and passwords of this domain are managed by another service. Change your \
              password there.";
         Err(StanzaError::from(StanzaCondition::NotAllowed).with_text(text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_later;
+
+    #[test]
+    fn password_changes_are_ordered_by_time() {
+        for (earlier, later) in [
+            ("", "0"),
+            ("99", "100"),
+            ("99.75", "100"),
+            ("1800000000.123456", "1800000900.5"),
+            ("1800000000.25", "1800000000.5"),
+            ("20261227101500Z", "20261227101501.5Z"),
+            ("20261227101500.123Z", "20261227101501Z"),
+        ] {
+            assert!(is_later(Some(later), Some(earlier)), "{later} after {earlier}");
+            assert!(!is_later(Some(earlier), Some(later)), "{earlier} before {later}");
+        }
     }
 }
