@@ -78,26 +78,25 @@ impl Operation for Unblock {
                 "{domain} is listed in the setting federation.blocked; remove it from the configuration"
             )));
         }
-        if let Some(parent) = blocked_parent(context, &domain) {
-            return Err(ControlError::refused(format!(
-                "{domain} would stay blocked, because the block of {parent} includes its subdomains; remove \
-                 that block first"
-            )));
-        }
         let unblock = |rules: &mut HostRules| {
             rules.blocked.remove(&domain);
             Ok(())
         };
-        match context.catalog_sync.change_rules(HostRules::ALL, unblock).await?.blocked.contains(&domain) {
-            true => Done::OK,
-            false => Err(ControlError::not_found(format!(
-                "{domain} is not blocked; `stentor s2s blocked` lists the blocks"
-            ))),
+        let earlier = context.catalog_sync.change_rules(HostRules::ALL, unblock).await?;
+        // A domain's own block can go while its parent is blocked, so that both can be removed in any order.
+        if earlier.blocked.contains(&domain) {
+            return Done::OK;
         }
+        Err(ControlError::not_found(match blocked_parent(context, &domain) {
+            Some(parent) => format!(
+                "{domain} has no block of its own, but the block of {parent} includes it; remove that block"
+            ),
+            None => format!("{domain} is not blocked; `stentor s2s blocked` lists the blocks"),
+        }))
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
-        vec![format!("{} is not blocked any more", self.domain)]
+        vec![format!("{} is not blocked any more, unless a parent domain is", self.domain)]
     }
 }
 

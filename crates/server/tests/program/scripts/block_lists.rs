@@ -122,7 +122,9 @@ fn server_is_blocked_at_run_time() {
     assert!(!is_welcome(&server));
     assert_contains(&run(&server, "s2s blocked").unwrap(), DOMAIN);
     run(&server, &format!("s2s block rooms.{DOMAIN}")).unwrap();
-    assert_contains(&run(&server, &format!("s2s unblock rooms.{DOMAIN}")).unwrap_err(), "would stay blocked");
+    let unblock_rooms = || run(&server, &format!("s2s unblock rooms.{DOMAIN}"));
+    unblock_rooms().unwrap();
+    assert_contains(&unblock_rooms().unwrap_err(), &format!("the block of {DOMAIN} includes it"));
     run(&server, &format!("s2s unblock {DOMAIN}")).unwrap();
     wait_for("the block ends", || is_welcome(&server));
 }
