@@ -42,9 +42,9 @@ pub const PAIR_FAILURES_COUNTED: u32 = 3;
 pub const ACCOUNT_FAILURES_MAX: u32 = 50;
 /// The delay of a login attempt from an unknown address once an account has reached [`ACCOUNT_FAILURES_MAX`].
 pub const ACCOUNT_DELAY: Duration = Duration::from_secs(2);
-/// Attempts of one address to register an existing name, within [`REGISTRATIONS_WINDOW`]. The limit is enough to look
+/// Refused registrations of one address, as for a taken name, within [`REGISTRATIONS_WINDOW`]. The limit is enough to look
 /// for a free name, and too little to find out which accounts exist.
-pub const TAKEN_NAMES_MAX: u32 = 10;
+pub const REFUSED_REGISTRATIONS_MAX: u32 = 10;
 /// The period for counting connections that end without authentication.
 pub const UNAUTHENTICATED_CLOSES_WINDOW: Duration = Duration::from_secs(60);
 /// The period for counting registrations.

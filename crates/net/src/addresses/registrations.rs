@@ -2,22 +2,22 @@
 
 use super::PreAuthGuard;
 use crate::expiring_counters::ExpiringCounters;
-use crate::limits::{ADDRESSES_MAX, REGISTRATIONS_WINDOW, TAKEN_NAMES_MAX};
+use crate::limits::{ADDRESSES_MAX, REFUSED_REGISTRATIONS_MAX, REGISTRATIONS_WINDOW};
 use std::net::IpAddr;
 use std::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct RegistrationCounts {
     created: ExpiringCounters<IpAddr>,
-    /// Attempts to register a name that exists.
-    name_conflicts: ExpiringCounters<IpAddr>,
+    /// Attempts that were refused, because the name exists or by a script.
+    refused: ExpiringCounters<IpAddr>,
 }
 
 impl Default for RegistrationCounts {
     fn default() -> Self {
         Self {
             created: ExpiringCounters::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
-            name_conflicts: ExpiringCounters::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
+            refused: ExpiringCounters::new(REGISTRATIONS_WINDOW, ADDRESSES_MAX),
         }
     }
 }
@@ -25,7 +25,7 @@ impl Default for RegistrationCounts {
 impl RegistrationCounts {
     pub(super) fn remove_expired(&mut self, now: Instant) {
         self.created.remove_expired(now);
-        self.name_conflicts.remove_expired(now);
+        self.refused.remove_expired(now);
     }
 }
 
@@ -34,7 +34,7 @@ impl PreAuthGuard {
     pub(crate) fn try_register(&self, now: Instant) -> bool {
         let mut counts = self.addresses.counts();
         if counts.registrations.created.count(&self.address, now) >= counts.limits.registrations_per_hour_max
-            || counts.registrations.name_conflicts.count(&self.address, now) >= TAKEN_NAMES_MAX
+            || counts.registrations.refused.count(&self.address, now) >= REFUSED_REGISTRATIONS_MAX
         {
             return false;
         }
@@ -42,12 +42,12 @@ impl PreAuthGuard {
         true
     }
 
-    /// Records that the name already exists. The attempt then counts against the limit for name conflicts instead of
-    /// the limit for registrations.
-    pub(crate) fn record_name_conflict(&self, now: Instant) {
+    /// Records that a counted registration was refused. It then counts against the limit for refusals instead of the
+    /// limit for registrations.
+    pub(crate) fn record_refused_registration(&self, now: Instant) {
         let mut counts = self.addresses.counts();
         counts.registrations.created.decrement(&self.address);
-        counts.registrations.name_conflicts.increment(self.address, now);
+        counts.registrations.refused.increment(self.address, now);
     }
 }
 
@@ -65,9 +65,9 @@ mod tests {
         let later = now + REGISTRATIONS_WINDOW;
         assert!(guard.try_register(later));
         // Names that exist do not use up the limit for registrations, until there are many.
-        for _ in 0..TAKEN_NAMES_MAX {
+        for _ in 0..REFUSED_REGISTRATIONS_MAX {
             assert!(guard.try_register(later));
-            guard.record_name_conflict(later);
+            guard.record_refused_registration(later);
         }
         assert!(!guard.try_register(later));
     }

@@ -60,10 +60,14 @@ impl Session {
             self.invitation.clone(),
         );
         let response = wrap_future::<_, Self>(creation).map(move |result, session, actor| {
-            if let (Err(StanzaError { condition: StanzaCondition::Conflict, .. }), Some(guard)) =
-                (&result, &session.unauthenticated)
+            // After a fault of the server, the account may exist.
+            let is_refused =
+                result.as_ref().is_err_and(|error| error.condition != StanzaCondition::InternalServerError);
+            if is_refused
+                && !is_invited
+                && let Some(guard) = &session.unauthenticated
             {
-                guard.record_name_conflict(Instant::now());
+                guard.record_refused_registration(Instant::now());
             }
             if result.is_ok() {
                 session.invitation = None;

@@ -132,8 +132,10 @@ fn names_are_reserved_and_staff_logs_in_only_from_the_office() {
     run(&server, &format!("group create staff@example.org {ROMEO}")).unwrap();
     install(&server, &example("office"), &format!("options = {{ office = '{}/32' }}", address("scripts")));
     wait_for("Romeo is staff", || run(&server, &format!("user groups {ROMEO}")).unwrap().contains("staff"));
-    for (name, expected) in [("admin2", "This name is reserved."), ("paris", "type='result'")] {
-        let mut client = TestClient::starttls(&server, address(name), "example.net").0;
+    // The refusals do not use up the three registrations of the address.
+    let reserved = ["admin2", "root", "support"].map(|name| (name, "This name is reserved."));
+    for (name, expected) in reserved.into_iter().chain([("paris", "type='result'")]) {
+        let mut client = TestClient::starttls(&server, address("paris"), "example.net").0;
         let fields = format!("<username>{name}</username><password>long enough</password>");
         assert_contains(
             &send_iq(&mut client, "", "set", &format!("<query xmlns='jabber:iq:register'>{fields}</query>")),
