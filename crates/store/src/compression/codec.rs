@@ -12,6 +12,7 @@ use super::dictionary::DICTIONARY;
 use super::{placeholders, varint};
 use crate::limits::COMPRESSED_ENTRY_BYTES_MAX;
 use lz4_flex::block;
+use std::cell::RefCell;
 use std::io::Write;
 use stentor_engine::LogId;
 
@@ -21,31 +22,48 @@ const FORMAT: u8 = 0xf8;
 pub(super) const START: &[u8] = b"<log:entry xmlns:log='urn:stentor:log:1' xmlns='jabber:client' v='1' at='";
 /// The end of each entry with a stanza.
 pub(super) const END: &[u8] = b"</log:entry>";
-/// The most bytes of the first byte and the three varints.
-const HEADER_BYTES_MAX: usize = 17;
+
+/// The intermediate results of [`compress`]. [`COMPRESSED_ENTRY_BYTES_MAX`] bounds their sizes.
+#[derive(Default)]
+struct CompressionBuffers {
+    /// The text with placeholders.
+    text: Vec<u8>,
+    /// The data of the placeholders.
+    data: Vec<u8>,
+    /// The stored value.
+    out: Vec<u8>,
+}
+
+thread_local! {
+    /// Each thread reuses its buffers, because every message is compressed twice.
+    static BUFFERS: RefCell<CompressionBuffers> = RefCell::default();
+}
 
 /// Compresses an entry of this owner. `None` if the value is to be stored as it is: it is no entry with a stanza, is
-/// too long, or would not get shorter.
+/// too long, or would not get shorter. The result has no spare capacity, which the engine `memory` would keep.
 pub(super) fn compress(owner: &str, id: LogId, entry: &[u8]) -> Option<Vec<u8>> {
     if entry.len() > COMPRESSED_ENTRY_BYTES_MAX {
         return None;
     }
     let content = entry.strip_prefix(START)?.strip_suffix(END)?;
-    let (time, text) = split_time(content)?;
-    let (text, data) = placeholders::insert(owner, text)?;
+    let (time, xml) = split_time(content)?;
+    BUFFERS.with_borrow_mut(|CompressionBuffers { text, data, out }| {
+        text.clear();
+        data.clear();
+        placeholders::insert(owner, xml, text, data)?;
 
-    let block_bytes_max = block::get_maximum_output_size(text.len());
-    let mut out = Vec::with_capacity(HEADER_BYTES_MAX + data.len() + block_bytes_max);
-    out.push(FORMAT);
-    varint::write(time_of(id).wrapping_sub(time), &mut out);
-    varint::write_bytes(&data, &mut out);
-    varint::write(text.len() as u64, &mut out);
+        out.clear();
+        out.push(FORMAT);
+        varint::write(time_of(id).wrapping_sub(time), out);
+        varint::write_bytes(data, out);
+        varint::write(text.len() as u64, out);
 
-    let block_start = out.len();
-    out.resize(block_start + block_bytes_max, 0);
-    let block_bytes = block::compress_into_with_dict(&text, out.get_mut(block_start..)?, DICTIONARY).ok()?;
-    out.truncate(block_start + block_bytes);
-    (out.len() < entry.len()).then_some(out)
+        let block_start = out.len();
+        out.resize(block_start + block::get_maximum_output_size(text.len()), 0);
+        let block_bytes = block::compress_into_with_dict(text, out.get_mut(block_start..)?, DICTIONARY).ok()?;
+        out.truncate(block_start + block_bytes);
+        (out.len() < entry.len()).then(|| out.clone())
+    })
 }
 
 /// Returns exactly the entry that [`compress`] got, if the owner and the id are the same. `None` if the value is not

@@ -64,8 +64,7 @@ pub(crate) fn decompress_results(owner: &EntityKey, results: &mut [QueryResult])
 
 fn compress_value(owner: &str, id: LogId, value: &mut Bytes) {
     if let Some(compressed) = codec::compress(owner, id, value) {
-        // The copy has no spare capacity, which the engine `memory` would keep.
-        *value = Bytes::copy_from_slice(&compressed);
+        *value = compressed.into();
     }
 }
 

@@ -28,24 +28,23 @@ const BASE64_LENGTH_MIN: usize = 16;
 /// A placeholder, and the number of bytes of text that it replaces.
 type Replacement = (u8, usize);
 
-/// Returns the text with placeholders, and their data. `None` if the text has the byte of a placeholder, or a NUL.
-pub(super) fn insert(owner: &str, mut rest: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+/// Appends `rest` with placeholders to `text`, and their data to `data`. `None` if it has the byte of a placeholder, or
+/// a NUL.
+pub(super) fn insert(owner: &str, mut rest: &[u8], text: &mut Vec<u8>, data: &mut Vec<u8>) -> Option<()> {
     // The compiler vectorises this search, because it never ends early.
     let lowest = rest.iter().fold(u8::MAX, |lowest, byte| lowest.min(*byte));
     if lowest <= BASE64 {
         return None;
     }
     let domain = domain_of(owner);
-    let mut text = Vec::with_capacity(rest.len());
-    let mut data = Vec::with_capacity(rest.len());
     while let Some(position) = memchr::memchr3(b'=', b'@', b'>', rest) {
         let is_attribute = matches!(rest.get(position..)?, [b'=', b'\'' | b'"', ..]);
         let copied = rest.split_off(..=position + usize::from(is_attribute))?;
         text.extend_from_slice(copied);
         let replacement = match copied.last()? {
-            b'\'' | b'"' => replace_name(OWNER, owner, rest).or_else(|| replace_id(rest, &mut data)),
+            b'\'' | b'"' => replace_name(OWNER, owner, rest).or_else(|| replace_id(rest, data)),
             b'@' => replace_name(DOMAIN, domain, rest),
-            b'>' => replace_base64(rest, &mut data),
+            b'>' => replace_base64(rest, data),
             _ => None,
         };
         if let Some((placeholder, length)) = replacement {
@@ -54,7 +53,7 @@ pub(super) fn insert(owner: &str, mut rest: &[u8]) -> Option<(Vec<u8>, Vec<u8>)>
         }
     }
     text.extend_from_slice(rest);
-    Some((text, data))
+    Some(())
 }
 
 /// Appends the text that [`insert`] got. `None` if the data does not match the placeholders, or `out` gets too long.

@@ -83,6 +83,18 @@ fn golden_entries_get_no_larger() {
 }
 
 #[test]
+fn result_has_no_spare_capacity_and_nothing_of_earlier_entries() {
+    let short = entry("1", "'>");
+    let first = compress(OWNER, ID, &short).unwrap();
+    for (name, xml, _) in golden() {
+        compress(OWNER, ID, xml.as_bytes()).unwrap();
+        let again = compress(OWNER, ID, &short).unwrap();
+        assert_eq!(again, first, "after {name}");
+        assert_eq!(again.capacity(), again.len(), "after {name}");
+    }
+}
+
+#[test]
 fn other_values_are_stored_as_they_are() {
     let compressed = compress(OWNER, ID, &entry("1", "'>")).unwrap();
     for (name, value) in [

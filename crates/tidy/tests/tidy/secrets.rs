@@ -232,6 +232,7 @@ const PERMANENT_DATA: &[(&str, &str)] = &[
     ("crates/runtime/src/backlog.rs", "a number for each write set of an arbiter, until its result"),
     ("crates/runtime/src/local.rs", "the registry of an arbiter: actors that live, each behind its gate"),
     ("crates/scripting/src/engine.rs", "an interpreter for each script and thread, until a reload"),
+    ("crates/store/src/compression/codec.rs", "scratch space for one entry, of bounded size"),
     ("crates/xml/src/framer/pool.rs", "scratch space of a few framers, of bounded size"),
 ];
 
