@@ -302,6 +302,12 @@ impl Stanza {
         StanzaContent::make_mut(&mut self.content).push(child);
     }
 
+    /// Appends a child that has only attributes. It is cheaper than [`push`](Self::push), because no element is built.
+    /// Names come from the program, and must be valid XML names. Values are escaped.
+    pub fn push_empty(&mut self, name: &str, namespace: &str, attributes: &[(&str, &str)]) {
+        StanzaContent::make_mut(&mut self.content).push_empty(name, namespace, attributes);
+    }
+
     /// Removes the last child. All clones of the stanza share the result, so that many recipients need no copies.
     pub fn pop(&mut self) {
         self.content = self.content.without_last();

@@ -79,3 +79,11 @@ fn a_chat_stanza_allocates_four_times() {
         assert_eq!(allocations(piece_bytes).get(4..), Some([4; 4].as_slice()), "pieces of {piece_bytes}");
     }
 }
+
+#[test]
+fn an_empty_child_allocates_once() {
+    let mut stanza = Stanza::parse("<message><body>Wherefore art thou?</body></message>").expect("a stanza");
+    let before = COUNT.get();
+    stanza.push_empty("stanza-id", ns::STANZA_IDS, &[("by", "juliet@example.net"), ("id", "d4b1c2e3")]);
+    assert_eq!(COUNT.get() - before, 1);
+}

@@ -60,7 +60,8 @@ pub(super) fn compress(owner: &str, id: LogId, entry: &[u8]) -> Option<Vec<u8>> 
 
         let block_start = out.len();
         out.resize(block_start + block::get_maximum_output_size(text.len()), 0);
-        let block_bytes = block::compress_into_with_dict(text, out.get_mut(block_start..)?, DICTIONARY).ok()?;
+        let block_bytes =
+            block::compress_into_with_dict(text, out.get_mut(block_start..)?, DICTIONARY).ok()?;
         out.truncate(block_start + block_bytes);
         (out.len() < entry.len()).then(|| out.clone())
     })

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use stentor_xml::{Element, RawChild, RawElement, escape_attribute_to};
+use stentor_xml::{Element, RawChild, RawElement, escape_attribute, escape_attribute_to};
 
 /// A range in one of a content's two texts. It takes eight bytes, even in an `Option`.
 #[derive(Clone, Copy, Debug)]
@@ -254,8 +254,35 @@ impl StanzaContent {
 
     pub(super) fn push(&mut self, child: &Element) {
         let bytes = self.add_with(|added| child.write_to(ns::CLIENT, added));
-        let name = self.add(child.name());
-        let namespace = (child.namespace() != ns::CLIENT).then(|| self.add(child.namespace()));
+        self.index_child(bytes, child.name(), child.namespace());
+    }
+
+    pub(super) fn push_empty(&mut self, name: &str, namespace: &str, attributes: &[(&str, &str)]) {
+        let declaration = (namespace != ns::CLIENT).then_some(("xmlns", namespace));
+        let attributes = declaration.iter().chain(attributes);
+        let attribute_bytes: usize =
+            attributes.clone().map(|(attribute, value)| " =''".len() + attribute.len() + value.len()).sum();
+        // The index has copies of the name and the namespace.
+        self.added.reserve("</>".len() + 2 * name.len() + namespace.len() + attribute_bytes);
+        let bytes = self.add_with(|added| {
+            added.push('<');
+            added.push_str(name);
+            for (attribute, value) in attributes {
+                added.push(' ');
+                added.push_str(attribute);
+                added.push_str("='");
+                escape_attribute(value, added);
+                added.push('\'');
+            }
+            added.push_str("/>");
+        });
+        self.index_child(bytes, name, namespace);
+    }
+
+    /// Makes an element in the added text the last child.
+    fn index_child(&mut self, bytes: ContentSpan, name: &str, namespace: &str) {
+        let name = self.add(name);
+        let namespace = (namespace != ns::CLIENT).then(|| self.add(namespace));
         self.children.push(ChildIndexEntry { bytes, name, namespace });
         self.payload.push(bytes);
     }

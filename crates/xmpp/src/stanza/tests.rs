@@ -173,6 +173,22 @@ fn changing_the_header_leaves_the_rest() {
 }
 
 #[test]
+fn empty_child_is_the_same_as_a_built_one() {
+    let original = read("<message><body>x</body></message>").expect("a stanza");
+    let value = "<'&\"\n\0é";
+    for namespace in ["urn:q", ns::CLIENT] {
+        let mut built = original.clone();
+        built.push(&ElementBuilder::new("c", namespace).attr("a", "1").attr("b", value).build());
+        let mut direct = original.clone();
+        direct.push_empty("c", namespace, &[("a", "1"), ("b", value)]);
+        assert_eq!(written(&direct), written(&built));
+        assert!(direct.has_child("c", namespace));
+        direct.pop();
+        assert_eq!(written(&direct), written(&original));
+    }
+}
+
+#[test]
 fn clones_share_the_content_without_the_last_child() {
     let whole = read("<message><a/><b/></message>").expect("a stanza");
     let popped = |stanza: &Stanza| {

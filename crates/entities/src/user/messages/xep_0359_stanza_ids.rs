@@ -7,7 +7,6 @@ use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::user::User;
 use crate::user::feature::ProtocolFeature;
 use stentor_engine::LogId;
-use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
@@ -18,8 +17,7 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// Adds the id that a message has in the archive of `by`.
 pub(crate) fn add_stanza_id(stanza: &mut Stanza, by: &BareJid, id: &str) {
-    let element = ElementBuilder::new("stanza-id", ns::STANZA_IDS).attr("by", by.as_str()).attr("id", id);
-    stanza.push(&element.build());
+    stanza.push_empty("stanza-id", ns::STANZA_IDS, &[("by", by.as_str()), ("id", id)]);
 }
 
 /// Removes ids that pretend to be from this account (5, business rule 3).
