@@ -169,6 +169,13 @@ def disabled_and_expired_people_lose_their_sessions():
     assert "<success" in Client("tybalt").answer
 
 
+def reset_that_demands_a_new_password_ends_sessions():
+    nurse = Client("nurse")
+    tool("user", "setpassword", "nurse", f"--newpassword={PASSWORD}-reset", "--must-change-at-next-login")
+    sync()
+    nurse.say("", "the password was changed")
+
+
 def reused_name_opens_no_old_account():
     romeo = Client("romeo")
     tool("user", "delete", "romeo")
@@ -201,6 +208,7 @@ STEPS = [
     only_the_right_password_logs_in,
     nested_and_primary_groups_become_contacts,
     disabled_and_expired_people_lose_their_sessions,
+    reset_that_demands_a_new_password_ends_sessions,
     reused_name_opens_no_old_account,
     results_have_words,
     starttls_works,

@@ -6,7 +6,7 @@ use stentor_entities::protocol::accounts::{
 };
 use stentor_entities::protocol::{InternalElement, IqPayload};
 use stentor_entities::user::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, collection, is_later, is_name_reserved, is_suspension,
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved, is_new_password, is_suspension,
     removed_name,
 };
 use stentor_logins::ProviderIdentity;
@@ -61,7 +61,7 @@ impl ExternalAccountState {
     /// True if the account has yet to learn of the last change of the person's password.
     pub(super) fn is_password_outdated(&self, identity: &ProviderIdentity) -> bool {
         self.is_level_3
-            && is_later(identity.password_changed.as_deref(), self.identity.password_changed.as_deref())
+            && is_new_password(password_change(identity), self.identity.password_changed.as_deref())
     }
 
     fn is_up_to_date(&self, identity: &ProviderIdentity) -> bool {
@@ -161,7 +161,7 @@ impl ProviderRegistry {
                 "the provider's id or timestamp for the user is too long, or is not text",
             ));
         }
-        let password_changed = if self.is_level_3() { identity.password_changed.clone() } else { None };
+        let password_changed = if self.is_level_3() { password_change(identity).map(str::to_owned) } else { None };
         let issuer = || (identity.id.is_some() && self.is_level_3()).then(|| identity.issuer.clone());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(identity) => {
@@ -287,6 +287,42 @@ impl ProviderRegistry {
     }
 }
 
+/// The last change of a person's password, as an account records it.
+fn password_change(identity: &ProviderIdentity) -> Option<&str> {
+    match (identity.issuer.as_str(), identity.password_changed.as_deref()) {
+        // Active Directory sets `pwdLastSet` to zero while the user must change the password. From a web service, zero
+        // means that the password has never changed.
+        ("ldap", Some("0")) => Some(PASSWORD_WAS_RESET),
+        (_, time) => time,
+    }
+}
+
 fn no_response_error() -> ControlError {
     ControlError::unavailable("the store did not respond; try again")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zero_is_a_password_reset_only_in_a_directory() {
+        let mut identity = ExternalIdentity::default();
+        identity.password_changed = Some("134432757000000000".to_owned());
+        let account = ExternalAccountState {
+            is_external: true,
+            identity,
+            is_level_3: true,
+            is_disabled: false,
+            is_suspended: false,
+        };
+        for (issuer, expected) in [("ldap", true), ("http", false)] {
+            let person = ProviderIdentity {
+                issuer: issuer.to_owned(),
+                password_changed: Some("0".to_owned()),
+                ..ProviderIdentity::default()
+            };
+            assert_eq!(account.is_password_outdated(&person), expected, "{issuer}");
+        }
+    }
 }

@@ -6,6 +6,7 @@
 
 use super::access::AccessScope;
 use super::disabled::{self, DisabledBy, disable_by};
+use super::password_change::is_new_password;
 use super::xep_0484_clients::with_clients;
 use crate::protocol::accounts::{
     self, AdmitLogin, CreateExternalAccount, ExpireSessions, IdentityMismatch, LoginAdmitted,
@@ -36,20 +37,9 @@ pub struct ExternalIdentity {
     /// When the person last showed a signed token, in milliseconds since 1970 UTC. Zero: never.
     #[serde(default)]
     pub confirmed: u64,
-    /// The latest change of the password that the provider has named.
+    /// The latest change of the password that the provider has named: a time, or `PASSWORD_WAS_RESET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_changed: Option<String>,
-}
-
-/// True if a provider names a later change of the password than the known one. A replica that lags names an earlier one.
-pub fn is_later(named: Option<&str>, known: Option<&str>) -> bool {
-    named.map(time_sort_key) > known.map(time_sort_key)
-}
-
-/// Orders decimal numbers, and LDAP's generalized times. The length of a fraction says nothing about the time.
-fn time_sort_key(time: &str) -> (usize, &str) {
-    let whole_length = time.find(['.', 'Z']).unwrap_or(time.len());
-    (whole_length, time)
 }
 
 impl ExternalIdentity {
@@ -199,7 +189,7 @@ fn admit(
     }
     let mut updated =
         known.clone().unwrap_or_default().updated(login.id, login.issuer, login.is_confirmed, now);
-    let is_changed = is_later(login.password_changed.as_deref(), updated.password_changed.as_deref());
+    let is_changed = is_new_password(login.password_changed.as_deref(), updated.password_changed.as_deref());
     let ends_generation = login.relinks || is_changed && updated.password_changed.is_some();
     if is_changed || login.relinks {
         updated.password_changed = login.password_changed;
@@ -236,26 +226,5 @@ impl User {
         let text = "The accounts and passwords of this domain are managed by another service. Change your \
              password there.";
         Err(StanzaError::from(StanzaCondition::NotAllowed).with_text(text))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_later;
-
-    #[test]
-    fn password_changes_are_ordered_by_time() {
-        for (earlier, later) in [
-            ("", "0"),
-            ("99", "100"),
-            ("99.75", "100"),
-            ("1800000000.123456", "1800000900.5"),
-            ("1800000000.25", "1800000000.5"),
-            ("20261227101500Z", "20261227101501.5Z"),
-            ("20261227101500.123Z", "20261227101501Z"),
-        ] {
-            assert!(is_later(Some(later), Some(earlier)), "{later} after {earlier}");
-            assert!(!is_later(Some(earlier), Some(later)), "{earlier} before {later}");
-        }
     }
 }

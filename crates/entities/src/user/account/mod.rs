@@ -5,6 +5,7 @@ mod closing;
 mod devices;
 mod disabled;
 mod external;
+mod password_change;
 mod invitation_list;
 mod invitation_records;
 mod lifecycle;
@@ -22,7 +23,8 @@ mod xep_0484_clients;
 pub(crate) use devices::{LIST_DEVICES, REMOVE_DEVICE};
 pub(crate) use disabled::DisabledRecord;
 pub use disabled::{DISABLED, is_suspension};
-pub use external::{EXTERNAL, ExternalIdentity, is_later};
+pub use external::{EXTERNAL, ExternalIdentity};
+pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
 pub use invitation_records::{
     invitation_id, invitation_probe, reserved_lookalikes_query, reserved_name_query, reserved_names,
