@@ -98,6 +98,9 @@ elements! { "urn:stentor:logins:1";
         is_confirmed: bool = FlagAttribute("confirm", "true"),
         relinks: bool = FlagAttribute("relink", "true"),
         password_changed: Option<String> = "changed",
+        /// Revokes the tokens of devices if the person's previous signed token was presented before this time, in
+        /// milliseconds since 1970 UTC. Format level 4.
+        expiry_cutoff: Option<u64> = "cutoff",
     }
     /// The account can be used.
     LoginAdmitted = "admitted" {}

@@ -122,7 +122,7 @@ impl ProviderRegistry {
     /// # Errors
     /// The store did not respond, the account is being imported, or the format level is too low.
     pub async fn admit(&self, jid: &BareJid, identity: &ProviderIdentity) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, false, false).await
+        self.admit_with(jid, identity, None, false).await
     }
 
     /// Admits a person as `admit` does, and replaces the id that the account has with this person's.
@@ -134,23 +134,26 @@ impl ProviderRegistry {
         jid: &BareJid,
         identity: &ProviderIdentity,
     ) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, false, true).await
+        self.admit_with(jid, identity, None, true).await
     }
 
     /// Admits a person as [`Self::admit`] does, and records that the person has just shown a signed token.
+    /// If the previous one was shown before `expiry_cutoff`, the tokens of the account's devices are revoked.
     pub(super) async fn admit_confirmed(
         &self,
         jid: &BareJid,
         identity: &ProviderIdentity,
+        expiry_cutoff: u64,
     ) -> ControlResult<AdmissionOutcome> {
-        self.admit_with(jid, identity, true, false).await
+        self.admit_with(jid, identity, Some(expiry_cutoff), false).await
     }
 
+    /// Only a login with a signed token has an `expiry_cutoff`.
     async fn admit_with(
         &self,
         jid: &BareJid,
         identity: &ProviderIdentity,
-        is_confirmed: bool,
+        expiry_cutoff: Option<u64>,
         relinks: bool,
     ) -> ControlResult<AdmissionOutcome> {
         let is_bad = |text: &String| {
@@ -161,6 +164,8 @@ impl ProviderRegistry {
                 "the provider's id or timestamp for the user is too long, or is not text",
             ));
         }
+        let is_confirmed = expiry_cutoff.is_some();
+        let expiry_cutoff = if self.administration.level() >= FormatLevel::V4 { expiry_cutoff } else { None };
         let password_changed = if self.is_level_3() { password_change(identity).map(str::to_owned) } else { None };
         let issuer = || (identity.id.is_some() && self.is_level_3()).then(|| identity.issuer.clone());
         match self.external_state(jid).await? {
@@ -204,6 +209,7 @@ impl ProviderRegistry {
                     is_confirmed,
                     relinks,
                     password_changed,
+                    expiry_cutoff,
                 },
             )
             .await?

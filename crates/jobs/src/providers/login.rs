@@ -119,8 +119,8 @@ impl ProviderRegistry {
         login: &ProviderLogin,
     ) -> Result<(BareJid, AdmissionOutcome), ProviderLoginError> {
         let (account, person) = provider.identify(login, &mut LoginTrace::default()).await?;
-        let admission = match provider.provider {
-            LoginProvider::Jwt(_) => self.admit_confirmed(&account, &person).await,
+        let admission = match &provider.provider {
+            LoginProvider::Jwt(jwt) => self.admit_confirmed(&account, &person, token_expiry_cutoff(jwt)).await,
             _ => self.admit(&account, &person).await,
         };
         let admission = admission.map_err(|error| ProviderUnavailableError(error.message))?;

@@ -38,6 +38,16 @@ impl AccessScope<'_> {
     }
 }
 
+/// Revokes the tokens in these records of installations.
+pub(super) fn expire_tokens(installations: &[StoredRecord], effects: &mut Effects) {
+    for record in installations {
+        if let Some(mut client) = KnownClient::from_json(&record.value) {
+            client.expire_tokens();
+            effects.put(CLIENTS, record.key.clone(), client.to_json());
+        }
+    }
+}
+
 impl User {
     /// Ends the access in this scope. The streams end with `error`.
     pub(super) fn end_access(
@@ -59,12 +69,7 @@ impl User {
         }
         self.emit(now, AccountFact::ClientsRemoved(&|resource| scope.includes(resource)), effects);
         let AccessScope::Account { installations, .. } = scope else { return };
-        for record in installations {
-            if let Some(mut client) = KnownClient::from_json(&record.value) {
-                client.expire_tokens();
-                effects.put(CLIENTS, record.key.clone(), client.to_json());
-            }
-        }
+        expire_tokens(installations, effects);
         effects.delete(STATE, RESET);
         self.end_generation(now, effects);
     }

@@ -4,7 +4,7 @@
 //! The keys of an earlier password stay, and nothing uses them while the domain has a provider. A provider never
 //! enables an account that an operator has disabled.
 
-use super::access::AccessScope;
+use super::access::{AccessScope, expire_tokens};
 use super::disabled::{self, DisabledBy, disable_by};
 use super::password_change::is_new_password;
 use super::xep_0484_clients::with_clients;
@@ -187,6 +187,8 @@ fn admit(
             respond_with(&IdentityMismatch {})
         });
     }
+    let last_confirmed = known.as_ref().map_or(0, |known| known.confirmed);
+    let has_expired = login.expiry_cutoff.is_some_and(|cutoff| last_confirmed < cutoff);
     let mut updated =
         known.clone().unwrap_or_default().updated(login.id, login.issuer, login.is_confirmed, now);
     let is_changed = is_new_password(login.password_changed.as_deref(), updated.password_changed.as_deref());
@@ -199,6 +201,14 @@ fn admit(
             let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
             let scope = AccessScope::Account { except: None, installations: &records };
             user.end_access(request.now, scope, &error, effects);
+            updated.put(effects);
+            complete_admission(user, request.now, effects)
+        });
+    }
+    // Until now, only the time of the last confirmation has kept the devices' tokens from working.
+    if has_expired {
+        return with_clients(|user, request, records, effects| {
+            expire_tokens(&records, effects);
             updated.put(effects);
             complete_admission(user, request.now, effects)
         });

@@ -184,6 +184,28 @@ fn sessions_expire_unless_the_issuer_is_down() {
 }
 
 #[test]
+fn expired_device_token_stays_revoked_after_the_next_login() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let log_in = || assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<success");
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", token_for("juliet")));
+    log_in();
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
+
+    let mut juliet = online(&server, JULIET, &token_for("juliet"));
+    configure(&server, &format!("{BY_SECRET}jwt.session_seconds = 1\nrecheck_seconds = 1"), "");
+    assert_contains(&juliet.read_until("</stream:error>"), "<reset");
+    log_in();
+    // With the default lifetime, only a revocation can refuse the token.
+    configure(&server, BY_SECRET, "");
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "credentials-expired");
+    let device = device_token(&server, DOMAIN, "PLAIN", &format!("\0juliet\0{}", token_for("juliet")));
+    assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
+    drop(juliet);
+    stop(server);
+}
+
+#[test]
 fn domains_of_a_profile_share_no_tokens() {
     let server = CheckedServer::start(&[]);
     let files = "certificate = '{domain}.crt'\nkey = '{domain}.key'";
