@@ -18,6 +18,8 @@ const FEATURE: ProtocolFeature = ProtocolFeature {
 
 /// Requests in one user's name that may wait for a response.
 const PENDING_MAX: usize = 64;
+/// The age, in milliseconds, at which an unanswered request has to make room for a new one.
+const RESPONSE_TIMEOUT: u64 = 60_000;
 
 /// Requests that components have sent in a user's name.
 #[derive(Debug, Default)]
@@ -36,6 +38,8 @@ struct PendingPrivilegedIq {
     original_id: String,
     /// The component's own request, which contains it.
     outer: Stanza,
+    /// When it times out, on the monotonic clock.
+    deadline: u64,
 }
 
 /// The stanza that a component has packed into one of its own.
@@ -176,6 +180,9 @@ impl PrivilegeView<'_> {
             return Err(StanzaCondition::Forbidden.into());
         }
         if self.pending.len() >= PENDING_MAX {
+            self.fail_overdue_requests();
+        }
+        if self.pending.len() >= PENDING_MAX {
             return Err(limit::full("pending requests on behalf of a user", PENDING_MAX));
         }
         self.last += 1;
@@ -183,7 +190,9 @@ impl PrivilegeView<'_> {
         let component = request.from.domain();
         let id = format!("{ON_BEHALF_ID_PREFIX}{}-{number}-{component}", request.now.unix);
         let original_id = inner.id().unwrap_or_default().to_owned();
-        self.pending.push(PendingPrivilegedIq { id: id.clone(), original_id, outer: request.stanza.clone() });
+        let outer = request.stanza.clone();
+        let deadline = request.now.monotonic + RESPONSE_TIMEOUT;
+        self.pending.push(PendingPrivilegedIq { id: id.clone(), original_id, outer, deadline });
         inner.set_id(Some(&id));
         inner.set_from(Some(self.jid().to_jid()));
         let to = inner.to().cloned().unwrap_or_else(|| self.jid().to_jid());
@@ -196,6 +205,18 @@ impl PrivilegeView<'_> {
             self.send_copy(&inner, to);
         }
         Ok(HandlerResponse::Deferred)
+    }
+
+    /// Responds with an error to the requests that have timed out.
+    fn fail_overdue_requests(&mut self) {
+        let now = self.now.monotonic;
+        let overdue: Vec<_> = self.pending.extract_if(.., |request| request.deadline <= now).collect();
+        for PendingPrivilegedIq { outer, .. } in overdue {
+            let reply = outer.error_reply(StanzaCondition::RemoteServerTimeout.into());
+            if let (Some(reply), Some(component)) = (reply, outer.from()) {
+                self.send_copy(&reply, component.clone());
+            }
+        }
     }
 
     /// Passes the response to a request in the user's name on to its component. Other stanzas are ignored.

@@ -155,6 +155,30 @@ fn invalid_privileged_iqs_are_forbidden() {
     }
 }
 
+#[test]
+fn unanswered_requests_on_behalf_of_a_user_make_room_for_new_ones() {
+    let request = format!(
+        "<iq type='get' id='1' from='irc.a.example' to='{ALICE}'><privileged_iq xmlns='urn:xmpp:privilege:2'>\
+         <iq xmlns='jabber:client' type='get' id='2' to='{B}'><pubsub xmlns='http://jabber.org/protocol/pubsub'>\
+         <items node='n'/></pubsub></iq></privileged_iq></iq>"
+    );
+    let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
+    scenario.component_connects();
+    for _ in 0..64 {
+        relay(&mut scenario, &request);
+        assert!(scenario.take(B).concat().contains("<items"));
+    }
+    relay(&mut scenario, &request);
+    scenario.assert_received(B, &[]);
+
+    scenario.advance_time(60);
+    scenario.sent_to_components();
+    relay(&mut scenario, &request);
+    assert!(scenario.take(B).concat().contains("<items"));
+    let got = scenario.sent_to_components().concat();
+    assert!(got.contains("<remote-server-timeout"), "{got}");
+}
+
 /// 4.3: a request without the required privilege gets `forbidden`.
 #[test]
 fn components_have_the_rights_that_were_granted() {
