@@ -189,9 +189,16 @@ fn welcome(shown: &Value) -> Vec<String> {
     shown.get("text").and_then(Value::as_str).unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
+/// The accounts whose role of administrator has not expired.
 fn administrators(page: &Value) -> Vec<String> {
-    let entries =
-        list(page, "entries").filter(|entry| entry.get("role").is_some_and(|role| role == "administer"));
+    // Both times are in UTC and to the second, so their texts have the same order as they do.
+    let now = AdminContext::timestamp(AdminContext::now());
+    let is_administrator = |entry: &&Value| {
+        let expires = entry.get("expires").and_then(Value::as_str);
+        entry.get("role").is_some_and(|role| role == "administer")
+            && expires.is_none_or(|expires| expires > now.as_str())
+    };
+    let entries = list(page, "entries").filter(is_administrator);
     entries.filter_map(|entry| Some(entry.get("jid")?.as_str()?.to_owned())).collect()
 }
 
@@ -432,6 +439,17 @@ impl StandardCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn expired_role_is_not_in_the_admin_list() {
+        let page = json!({ "entries": [
+            { "jid": "a@b", "role": "administer", "expires": null },
+            { "jid": "c@d", "role": "administer", "expires": "2001-01-01T00:00:00Z" },
+            { "jid": "e@f", "role": "administer", "expires": "3001-01-01T00:00:00Z" },
+            { "jid": "g@h", "role": "moderate", "expires": null },
+        ] });
+        assert_eq!(administrators(&page), ["a@b", "e@f"]);
+    }
 
     #[test]
     fn form_becomes_the_calls_of_its_operation() {

@@ -55,9 +55,9 @@ use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
 pub(crate) use account::REMOVED;
 pub use account::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, GUEST_CREDENTIALS, PASSWORD_WAS_RESET, invitation_id, invitation_probe,
-    invitation_uri, is_name_reserved, is_new_password, is_suspension, removed_name, reserved_lookalikes_query,
-    reserved_name_query, reserved_names,
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, GUEST_CREDENTIALS, PASSWORD_WAS_RESET, invitation_id,
+    invitation_probe, invitation_uri, is_name_reserved, is_new_password, is_suspension, removed_name,
+    reserved_lookalikes_query, reserved_name_query, reserved_names,
 };
 pub(crate) use contacts::{SharedContacts, bare_presence};
 pub(crate) use fact::{AccountFact, FilterStage};

@@ -6,8 +6,8 @@ use stentor_entities::protocol::accounts::{
 };
 use stentor_entities::protocol::{InternalElement, IqPayload};
 use stentor_entities::user::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved, is_new_password, is_suspension,
-    removed_name,
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
+    is_new_password, is_suspension, removed_name,
 };
 use stentor_logins::ProviderIdentity;
 use stentor_xmpp::{BareJid, IqType, Stanza};
@@ -166,7 +166,8 @@ impl ProviderRegistry {
         }
         let is_confirmed = expiry_cutoff.is_some();
         let expiry_cutoff = if self.administration.level() >= FormatLevel::V4 { expiry_cutoff } else { None };
-        let password_changed = if self.is_level_3() { password_change(identity).map(str::to_owned) } else { None };
+        let password_changed =
+            if self.is_level_3() { password_change(identity).map(str::to_owned) } else { None };
         let issuer = || (identity.id.is_some() && self.is_level_3()).then(|| identity.issuer.clone());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(identity) => {

@@ -120,7 +120,9 @@ impl ProviderRegistry {
     ) -> Result<(BareJid, AdmissionOutcome), ProviderLoginError> {
         let (account, person) = provider.identify(login, &mut LoginTrace::default()).await?;
         let admission = match &provider.provider {
-            LoginProvider::Jwt(jwt) => self.admit_confirmed(&account, &person, token_expiry_cutoff(jwt)).await,
+            LoginProvider::Jwt(jwt) => {
+                self.admit_confirmed(&account, &person, token_expiry_cutoff(jwt)).await
+            }
             _ => self.admit(&account, &person).await,
         };
         let admission = admission.map_err(|error| ProviderUnavailableError(error.message))?;

@@ -5,10 +5,10 @@ mod closing;
 mod devices;
 mod disabled;
 mod external;
-mod password_change;
 mod invitation_list;
 mod invitation_records;
 mod lifecycle;
+mod password_change;
 mod password_reset;
 mod removal;
 mod removed_names;
@@ -24,13 +24,13 @@ pub(crate) use devices::{LIST_DEVICES, REMOVE_DEVICE};
 pub(crate) use disabled::DisabledRecord;
 pub use disabled::{DISABLED, is_suspension};
 pub use external::{EXTERNAL, ExternalIdentity};
-pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub(crate) use invitation_list::{list_invitations, revoke_invitations};
 pub use invitation_records::{
     invitation_id, invitation_probe, reserved_lookalikes_query, reserved_name_query, reserved_names,
 };
 pub(crate) use lifecycle::AccountMetadata;
 pub use lifecycle::CREDENTIALS;
+pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub(crate) use removed_names::REMOVED;
 pub use removed_names::{is_name_reserved, query as removed_name};
 pub(crate) use revoked_sessions::{REVOKED_SESSIONS, RevokedSessions};
