@@ -146,6 +146,8 @@ pub const MUCSUB: &str = "urn:xmpp:mucsub:0";
 pub const PUSH: &str = "urn:xmpp:push:0";
 /// Stanza and origin ids (XEP-0359).
 pub const STANZA_IDS: &str = "urn:xmpp:sid:0";
+/// References, such as mentions (XEP-0372).
+pub const REFERENCES: &str = "urn:xmpp:reference:0";
 /// Occupant identifiers (XEP-0421).
 pub const OCCUPANT_ID: &str = "urn:xmpp:occupant-id:0";
 /// Message retraction (XEP-0424).

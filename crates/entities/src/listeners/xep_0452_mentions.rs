@@ -13,7 +13,6 @@ use stentor_engine::{EntityKey, FormatLevel, ForwardOutcome, LogId, QueryResult,
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
-const REFERENCES: &str = "urn:xmpp:reference:0";
 /// How far an account's clock may be behind a room's: a day, as a difference of log ids.
 const CLOCK_SKEW_MAX: u64 = (24 * 3_600 * 1_000) << LogId::SERIAL_BITS;
 /// Milliseconds after which an account restarts a deletion that has not finished.
@@ -187,7 +186,7 @@ impl RoomView<'_, MentionListener> {
 
     /// The absent members whom a message mentions, if they have access.
     fn people_to_notify(&self, message: &Stanza) -> Vec<BareJid> {
-        if !self.config().forwards_mentions || !message.has_child("reference", REFERENCES) {
+        if !self.config().forwards_mentions || !message.has_child("reference", ns::REFERENCES) {
             return Vec::new();
         }
         let is_absent = |user: &BareJid| self.occupants().clients().of_user(user).next().is_none();
@@ -269,7 +268,7 @@ impl RoomView<'_, MentionListener> {
 
     /// The people whom a message mentions, if they belong to the room.
     fn mentioned_members(&self, message: &Stanza) -> BTreeSet<BareJid> {
-        let references = message.children().filter(|child| child.is("reference", REFERENCES));
+        let references = message.children().filter(|child| child.is("reference", ns::REFERENCES));
         let mentioned = references.filter_map(|child| {
             let reference = message.element(child);
             if reference.attribute("type") != Some("mention") {

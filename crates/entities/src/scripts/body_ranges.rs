@@ -6,9 +6,9 @@
 use std::ops::Range;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::Stanza;
+use stentor_xmpp::ns::REFERENCES;
 
 const FALLBACK: &str = "urn:xmpp:fallback:0";
-const REFERENCES: &str = "urn:xmpp:reference:0";
 
 /// The difference between two texts, in code points.
 struct TextChange {

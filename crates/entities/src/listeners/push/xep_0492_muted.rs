@@ -56,7 +56,7 @@ pub(super) fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bo
         let is_in_room = stanza.from().is_some_and(|from| from.bare() == address.bare());
         address.bare() == own.as_str() || (is_in_room && address.resource() == Some(name))
     };
-    let references = stanza.children().filter(|child| child.is("reference", "urn:xmpp:reference:0"));
+    let references = stanza.children().filter(|child| child.is("reference", ns::REFERENCES));
     let mut addresses = references.filter_map(|child| {
         let reference = stanza.element(child);
         Jid::parse(reference.attribute("uri")?.strip_prefix("xmpp:")?).ok()
