@@ -24,17 +24,46 @@ const FIELDS: &[(&str, &str)] = &[
     ("public", "publicroom"),
     ("title", "roomname"),
 ];
-/// Options that do not exist here, each with the value that would need support.
-const UNSUPPORTED_OPTIONS: &[(&str, &str)] = &[
-    ("allow_private_messages_from_visitors", "moderators"),
-    ("allow_private_messages_from_visitors", "nobody"),
-    ("allow_query_users", "false"),
-    ("allow_visitor_nickchange", "false"),
-    ("allow_visitor_status", "false"),
-    ("allow_voice_requests", "false"),
-    ("captcha_protected", "true"),
-    ("logging", "true"),
+/// The options that are read in another way.
+const OTHER_OPTIONS: &[&str] = &[
+    "affiliations",
+    "allow_private_messages",
+    "anonymous",
+    "hats_users",
+    "members_by_default",
+    "moderated",
+    "password",
+    "pubsub",
+    "roles",
+    "subject",
+    "subject_author",
+    "subscribers",
+    "vcard",
 ];
+/// The options whose loss needs no line in the report: ejabberd's own state, and details of features that are
+/// reported by `allow_voice_requests`, `captcha_protected` or `hats_users`.
+const IGNORED_OPTIONS: &[&str] =
+    &["captcha_whitelist", "enable_hats", "hibernation_time", "vcard_xupdate", "voice_request_min_interval"];
+/// Options that do not exist here, each with the value for which a room loses nothing.
+const FIXED_OPTIONS: &[(&str, &str)] = &[
+    ("allow_private_messages_from_visitors", "anyone"),
+    ("allow_query_users", "true"),
+    ("allow_subscription", "true"),
+    ("allow_visitor_nickchange", "true"),
+    ("allow_visitor_status", "true"),
+    ("allow_voice_requests", "true"),
+    ("captcha_protected", "false"),
+    ("logging", "false"),
+    ("public_list", "true"),
+];
+
+/// True if an option has an effect that the import does not keep. An unknown option has, unless it is empty.
+fn is_lost(name: &str, value: &ErlangTerm) -> bool {
+    let is_read = FIELDS.iter().any(|(known, _)| *known == name) || OTHER_OPTIONS.contains(&name);
+    let is_same_here = FIXED_OPTIONS.iter().any(|(known, fixed)| *known == name && value.is_atom(fixed));
+    let is_empty = value.text() == Some("");
+    !(is_read || is_same_here || is_empty || IGNORED_OPTIONS.contains(&name))
+}
 
 /// Imports the options of a room.
 pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<'_>) -> Result {
@@ -46,8 +75,11 @@ pub(super) fn room(jid: &str, options: &ErlangTerm, collector: &ImportCollector<
         owner,
         TransferRecord::Settings { node: String::new(), fields: fields(options, is_moderated) },
     )?;
-    for (name, _) in UNSUPPORTED_OPTIONS.iter().filter(|(name, value)| options.get(name).is_atom(value)) {
-        collector.report_changed(owner, &format!("rooms: there is no option {name} here"));
+    for option in options.parts() {
+        let name = text(option.at(0));
+        if is_lost(&name, option.at(1)) {
+            collector.report_changed(owner, &format!("rooms: there is no option {name} here"));
+        }
     }
     let is_given =
         |role: &&ErlangTerm| role.at(1).is_atom(if is_moderated { "participant" } else { "visitor" });
@@ -111,6 +143,10 @@ fn fields(options: &ErlangTerm, is_moderated: bool) -> TransferFormFields {
     set("whois", if options.get("anonymous").is_atom("false") { "anyone" } else { "moderators" });
     if options.get("allow_private_messages").is_atom("false") {
         set("allowpm", "none");
+    }
+    let node_uri = text(options.get("pubsub"));
+    if !node_uri.is_empty() {
+        set("pubsub", &node_uri);
     }
     // A room keeps its password while it is not asked for.
     if options.get("password_protected").is_atom("true") {

@@ -151,6 +151,34 @@ fn restriction_of_private_messages_from_visitors_is_reported() {
 }
 
 #[test]
+fn ejabberd_room_options_are_imported_or_reported() {
+    let import = |options: &str| {
+        let dump = format!(r#"{TABLES}{{muc_room,{{<<"hall">>,<<"r">>}},[{options}]}}."#);
+        pieces(&[("dump", &dump)], "dump").unwrap()
+    };
+    for (name, value, is_reported) in [
+        ("public_list", "true", false),
+        ("public_list", "false", true),
+        ("allow_subscription", "true", false),
+        ("allow_subscription", "false", true),
+        ("logging", "false", false),
+        ("logging", "true", true),
+        ("members_only", "true", false),
+        ("hibernation_time", "1600000000", false),
+        ("of_a_later_version", "[]", false),
+        ("of_a_later_version", "7", true),
+    ] {
+        let (_, report) = import(&format!("{{{name},{value}}}"));
+        let reason = format!("rooms: there is no option {name} here");
+        assert_eq!(report.changed.contains_key(&reason), is_reported, "{name} = {value}");
+    }
+    let (all, report) = import(r#"{pubsub,<<"xmpp:pubsub.h?;node=news">>}"#);
+    let fields = &pieces_by_kind(&all, "hall@r", "settings")[0]["fields"];
+    assert_eq!(fields["muc#roomconfig_pubsub"], json!(["xmpp:pubsub.h?;node=news"]));
+    assert!(report.changed.is_empty());
+}
+
+#[test]
 fn ejabberd_dump_keeps_rooms_anonymous() {
     let archived_message = |room: &str, id: u8| {
         format!(
