@@ -179,6 +179,20 @@ fn ejabberd_room_options_are_imported_or_reported() {
 }
 
 #[test]
+fn ejabberd_uploads_with_an_ambiguous_owner_are_reported() {
+    let accounts = r#"{passwd,{<<"a">>,<<"g">>},<<"x">>}. {passwd,{<<"a">>,<<"h">>},<<"x">>}.
+        {passwd,{<<"b">>,<<"h">>},<<"x">>}."#;
+    let dump = [TABLES, accounts].concat();
+    let folder = folder_with(&[("dump", dump.as_str()), ("up/a/1/a.txt", "a"), ("up/b/2/b.txt", "b")]);
+    let options = ImportOptions { uploads: Some(folder.path().join("up")), ..ImportOptions::default() };
+    let sources = vec![ImportSource::Path(folder.path().join("dump"))];
+    let (_, report) = read(sources, &options, None, &|_| {}).unwrap();
+    let names: Vec<_> = report.changed.values().flat_map(|finding| &finding.names).collect();
+    assert_eq!(names, ["a@h"]);
+    assert!(report.left_out.is_empty());
+}
+
+#[test]
 fn ejabberd_dump_keeps_rooms_anonymous() {
     let archived_message = |room: &str, id: u8| {
         format!(
