@@ -357,6 +357,19 @@ fn unreadable_sources_are_named_and_refused() {
 }
 
 #[test]
+fn skip_that_matches_nothing_gets_a_warning() {
+    let server = CheckedServer::start(&[]);
+    let files = [("example%2eorg/accounts/juliet.dat", KEYS), ("example%2enet/accounts/paris.dat", KEYS)];
+    let source = folder_with(&server, &files);
+    let source = source.to_str().unwrap();
+    let output = server.command(&["import", "--skip", "Example.NET", "--skip", "exmaple.org", source]);
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{warnings}");
+    assert!(warnings.contains("--skip exmaple.org has no effect"), "{warnings}");
+    assert_eq!(warnings.matches("has no effect").count(), 1, "{warnings}");
+}
+
+#[test]
 fn second_room_service_gets_its_own_host() {
     let server = CheckedServer::start(&[]);
     let room = "return { _data = { persistent = true } }";

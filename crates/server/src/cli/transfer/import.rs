@@ -1,6 +1,7 @@
 //! `stentor import`: reads the sources, checks their domains, and imports several owners concurrently.
 
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 
@@ -144,10 +145,13 @@ fn domains(
     summary: &mut TransferSummary,
 ) -> Result<SourceDomains, TransferAbortError> {
     let mut domains = SourceDomains::default();
-    let skipped: Vec<_> = arguments.skip.iter().map(|domain| normalize_domain(domain)).collect();
+    let skipped: BTreeSet<_> = arguments.skip.iter().map(|domain| normalize_domain(domain)).collect();
+    let mut unmatched = skipped.clone();
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
-        if skipped.contains(&normalize_domain(owner.domain())) {
+        let domain = normalize_domain(owner.domain());
+        if skipped.contains(&domain) {
+            unmatched.remove(&domain);
             summary.report.record_omitted(&owner, "all of its data: its domain is excluded by --skip");
         } else if owner_key(&owner).is_none()
             || domains.for_owner(&owner).is_none() && owner.domain().parse::<DomainInput>().is_err()
@@ -161,6 +165,10 @@ fn domains(
             domains.add(&owner, cli_session)?;
         }
         last = Some(owner);
+    }
+    for domain in unmatched {
+        let text = format!("--skip {domain} has no effect: the sources have no such domain; check the spelling");
+        cli_session.output.print_warning(&text, None);
     }
     if arguments.dry_run || domains.unserved().is_empty() {
         return Ok(domains);
