@@ -68,6 +68,8 @@ pub struct Describe {
 pub struct DomainImportSettings {
     /// `accounts`, `rooms` or `nodes`. `null` if it is not served.
     pub role: Option<String>,
+    /// The name of the profile that has its settings. `null` unless it belongs to a stored domain.
+    pub profile: Option<String>,
     /// Days for which messages are archived. Zero means forever, and `null` not at all.
     pub archive_days: Option<u32>,
     /// The hash functions with which SCRAM is offered.
@@ -113,6 +115,7 @@ impl Operation for Describe {
             DomainRole::Rooms => "rooms",
             DomainRole::Nodes => "nodes",
         });
+        let profile = domain_role.as_ref().and_then(|served| served.host.profile_name()).map(str::to_owned);
         let archive_days =
             match domain_role.map(|domain_role| (domain_role.profile.keep, domain_role.profile.archive)) {
                 None | Some((true, ArchiveRetention::Forever)) => Some(0),
@@ -121,6 +124,7 @@ impl Operation for Describe {
             };
         Ok(DomainImportSettings {
             role: role.map(Into::into),
+            profile,
             archive_days,
             hashes: settings.effective_mechanisms(&config.auth).iter().filter_map(hash).collect(),
             contacts_max: hosts.limits.roster_items_max,

@@ -12,6 +12,7 @@ use stentor_admin::cli::{CliOutput, CliSession};
 use stentor_admin::operations::transfer;
 use stentor_import::{ImportOptions, ImportSource, OwnerImportPlan};
 
+use crate::domains::{PROFILE, assert_succeeds, change_file, stop};
 use crate::s3::TestS3Server;
 use stentor_testkit::checked::web::{exchange, request};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
@@ -383,6 +384,29 @@ fn second_room_service_gets_its_own_host() {
         r#"a further [[host]] with domain = "host.two.example.org" and rooms_domain = "two.example.org""#;
     assert!(planned["settings"][0].as_str().unwrap().starts_with(r#"rooms_domain = "one.example.org""#));
     assert!(planned["settings"][1].as_str().unwrap().starts_with(further), "{planned}");
+}
+
+#[test]
+fn dry_run_names_the_profile_of_a_stored_domain() {
+    let server = CheckedServer::start(&[]);
+    change_file(&server, |text| text + PROFILE);
+    assert_succeeds(&server, "reload");
+    assert_succeeds(&server, "domain create stored.example");
+    let files = [
+        ("stored%2eexample/accounts/juliet.dat", KEYS),
+        ("news%2estored%2eexample/pubsub_nodes/a.dat", "return { name = 'a' }"),
+        ("muc%2estored%2eexample/config/a.dat", "return { _data = { persistent = true } }"),
+    ];
+    let planned = run(&server, "import", &["--dry-run"], &folder_with(&server, &files));
+    let expected = [
+        r#""news.{domain}" after "pubsub.{domain}" in the list pubsub_domain in the [[profile]] "default""#,
+        r#"a further [[host]] with domain = "host.muc.stored.example" and rooms_domain = "muc.stored.example""#,
+        r#"mechanisms = ["SCRAM-SHA-1"] in the [[profile]] "default" of stored.example"#,
+    ];
+    for (index, start) in expected.into_iter().enumerate() {
+        assert!(planned["settings"][index].as_str().unwrap().starts_with(start), "{planned}");
+    }
+    stop(server);
 }
 
 #[test]

@@ -56,6 +56,41 @@ fn domain_role(owner: &TransferOwner) -> &'static str {
     }
 }
 
+/// Returns the name of the setting for the domain of a service of rooms or nodes.
+fn service_key(role: &str) -> &'static str {
+    if role == "rooms" { "rooms_domain" } else { "pubsub_domain" }
+}
+
+/// Describes a host that exists only to have this service.
+fn further_host(role: &str, service: &str) -> String {
+    let key = service_key(role);
+    format!(
+        "a further [[host]] with domain = \"host.{service}\" and {key} = \"{service}\", and a certificate for both"
+    )
+}
+
+/// Describes the section that has the settings of a stored domain.
+fn profile_section(profile: &str, host: &str) -> String {
+    format!("the [[profile]] \"{profile}\" of {host}")
+}
+
+/// Describes the setting for a service at a subdomain of the stored domain `host`, which has no `[[host]]`.
+fn stored_service_setting(role: &str, service: &str, host: &str, profile: &str) -> String {
+    let section = profile_section(profile, host);
+    let label = service.split_once('.').filter(|(_, parent)| *parent == host).map(|(label, _)| label);
+    match (role, label) {
+        ("rooms", Some("rooms")) => format!("rooms = true in {section}"),
+        ("nodes", Some("pubsub")) => format!("pubsub = true in {section}"),
+        ("nodes", Some(label)) => format!(
+            "\"{label}.{{domain}}\" after \"pubsub.{{domain}}\" in the list pubsub_domain in {section}"
+        ),
+        _ => format!(
+            "{}, since the stored domain {host} cannot have a service of this name",
+            further_host(role, service)
+        ),
+    }
+}
+
 /// The domains, by their role and name.
 #[derive(Default)]
 pub(super) struct SourceDomains(BTreeMap<(&'static str, String), SourceDomain>);
@@ -105,20 +140,26 @@ impl SourceDomains {
         let mut taken: BTreeSet<_> = served.map(|((role, name), _)| (*role, self.host_of(name))).collect();
         let mut settings = Vec::new();
         for ((role, name), _) in self.0.iter().filter(|(_, domain)| !domain.is_served) {
-            let key = if *role == "rooms" { "rooms_domain" } else { "pubsub_domain" };
-            settings.push(match *role {
-                "accounts" => format!("a [[host]] with domain = \"{name}\""),
-                _ if taken.insert((role, self.host_of(name))) => {
-                    format!("{key} = \"{name}\" in the [[host]] of these {role}")
+            let key = service_key(role);
+            let host = self.host_of(name);
+            let stored = host.and_then(|host| Some((host, self.profile_of(host)?)));
+            settings.push(match (*role, stored) {
+                ("accounts", _) => format!("a [[host]] with domain = \"{name}\""),
+                (_, Some((host, profile))) => stored_service_setting(role, name, host, profile),
+                _ if taken.insert((role, host)) => format!("{key} = \"{name}\" in the [[host]] of these {role}"),
+                ("nodes", _) => {
+                    format!("\"{name}\" as a further entry of the list {key} in the [[host]] of these nodes")
                 }
-                "nodes" => format!("\"{name}\" as a further entry of the list {key} in the [[host]] of these nodes"),
-                _ => format!(
-                    "a further [[host]] with domain = \"host.{name}\" and {key} = \"{name}\", and a certificate for \
-                     both, since a host has one service of {role}"
-                ),
+                _ => format!("{}, since a host has one service of {role}", further_host(role, name)),
             });
         }
         settings
+    }
+
+    /// Returns the name of the profile of a domain of accounts, if it is a stored domain.
+    fn profile_of(&self, host: &str) -> Option<&str> {
+        let domain = self.0.get(&("accounts", host.to_owned()))?;
+        if domain.is_served { domain.facts.profile.as_deref() } else { None }
     }
 
     /// Returns the nearest parent domain of a service that has accounts.
@@ -130,10 +171,12 @@ impl SourceDomains {
     /// All settings that are missing.
     pub(super) fn missing_settings(&self) -> Vec<String> {
         let logins = self.0.iter().filter_map(|((_, name), domain)| {
-            Some(format!(
-                "{} in the [[host]] of {name}, since its accounts have no other keys in common",
-                domain.mechanisms()?
-            ))
+            let mechanisms = domain.mechanisms()?;
+            let section = match self.profile_of(name) {
+                Some(profile) => profile_section(profile, name),
+                None => format!("the [[host]] of {name}"),
+            };
+            Some(format!("{mechanisms} in {section}, since its accounts have no other keys in common"))
         });
         self.unserved().into_iter().chain(logins).collect()
     }
