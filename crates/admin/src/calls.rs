@@ -1,7 +1,7 @@
 //! Handles the requests that entities pass to the server, and executes the actions of scripts.
 
 use serde_json::Value;
-use stentor_engine::EntityKey;
+use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{NameChangeNotice, SelfRemovalNotice};
 use stentor_entities::protocol::push::PushRequest;
@@ -10,12 +10,12 @@ use stentor_entities::scripts::ScriptAction;
 use stentor_jobs::webhooks::DueScriptAction;
 use stentor_runtime::CallHandler;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, is_guest, ns};
 use tokio::runtime::Handle;
 
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
 use crate::submit::{IdempotentRequest, set_default_idempotency_key};
-use crate::{AdminContext, Caller, ControlError, OperationEntry, OperationResult, ad_hoc};
+use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult, ad_hoc};
 
 impl AdminContext {
     /// The handler for the requests of entities: web requests of scripts, notifications of block lists and for apps,
@@ -91,7 +91,8 @@ impl AdminContext {
         let (host, to) = BareJid::parse(host)
             .and_then(|host| Ok((host, Jid::parse(to)?)))
             .map_err(ControlError::bad_request)?;
-        if !matches!(self.hosts().entity_of(&to), Some(EntityKey::User(_) | EntityKey::Domain(_))) {
+        let recipient = self.hosts().entity_of(&to);
+        if !matches!(recipient, Some(EntityKey::User(_) | EntityKey::Domain(_))) {
             return Err(ControlError::refused(format!(
                 "{to} is not a user that this server can reach; to post in a room, call room.post"
             )));
@@ -102,6 +103,15 @@ impl AdminContext {
             let mut message = Stanza::message(MessageType::Chat).with_to(to).with(&body);
             message.set_id(Some(id));
             request.submit(self, &message).await?;
+        }
+        // The check comes last, so that it never stops a message to an account that is just being created.
+        if let Some(EntityKey::User(account)) = recipient
+            && account.local().is_some()
+            && !is_guest(&account)
+            && let Err(error) = self.send_command(&account, EntityCommand::Describe).await
+            && error.kind == ControlErrorKind::NotFound
+        {
+            return Err(error);
         }
         Ok(())
     }

@@ -305,6 +305,26 @@ fn script_stays_within_its_domains_and_its_role() {
 }
 
 #[test]
+fn send_to_an_account_that_does_not_exist_is_a_failure() {
+    let server = start();
+    let text = "function sent(m)
+        if m.body ~= 'x' then return end
+        send('romeo@example.org', 'first')
+        send('nobody@example.org', 'lost')
+        send('romeo@example.org', 'last')
+    end";
+    install(&server, text, "");
+    let mut juliet = online(&server, JULIET);
+    let mut romeo = online(&server, ROMEO);
+    juliet.send(&chat(ROMEO, "x"));
+    romeo.read_until("<body>last");
+    let script = listed(&server);
+    assert_eq!(script["failures"], 1);
+    assert_contains(script["failure"].as_str().unwrap(), "there is no account nobody@example.org");
+    uninstall(&server);
+}
+
+#[test]
 fn next_holder_of_a_name_inherits_no_value() {
     let server = start();
     let text = "events = { 'account.removed' }
