@@ -136,6 +136,8 @@ impl ArchiveSearch {
         let value = values.first().map_or("", |value| value.trim());
         let time = || parse_timestamp(value).ok_or(StanzaCondition::BadRequest);
         match name {
+            // A client may submit the whole form, with the fields that it has not filled in.
+            "with" | "start" | "end" | "after-id" | "before-id" if values.is_empty() => {}
             "with" => self.with = Some(Jid::parse(value).map_err(|_| StanzaCondition::JidMalformed)?),
             // 4.1.2: the times themselves are included.
             "start" => {

@@ -172,6 +172,18 @@ fn filters_select_matching_messages() {
 }
 
 #[test]
+fn field_without_a_value_is_no_filter() {
+    let mut scenario = conversation();
+    scenario.clear();
+    for name in ["with", "start", "end", "after-id", "before-id", "ids"] {
+        let form = format!("<x xmlns='jabber:x:data' type='submit'><field var='{name}'/></x>");
+        scenario.sends(ALICE, &format!("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'>{form}</query></iq>"));
+        let received = scenario.take(ALICE).concat();
+        assert_eq!(received.matches("<body>").count(), 10, "{name}: {received}");
+    }
+}
+
+#[test]
 fn invalid_archive_query_is_refused() {
     let mut scenario = conversation();
     for (section, fields, set, expected) in [
