@@ -31,7 +31,8 @@ pub(crate) fn read_uploads(folder: &Path, collector: &ImportCollector<'_>) -> Re
         };
         // The folder does not say who has uploaded a file. Leaving the files out would break their links.
         if is_shared {
-            let reason = "files: several domains have an account of this name, and this one gets the files of all";
+            let reason =
+                "files: several domains have an account of this name, and this one gets the files of all";
             collector.report_changed(&owner, reason);
         }
         let owner = TransferOwner::Account(owner);

@@ -177,7 +177,10 @@ fn field_without_a_value_is_no_filter() {
     scenario.clear();
     for name in ["with", "start", "end", "after-id", "before-id", "ids"] {
         let form = format!("<x xmlns='jabber:x:data' type='submit'><field var='{name}'/></x>");
-        scenario.sends(ALICE, &format!("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'>{form}</query></iq>"));
+        scenario.sends(
+            ALICE,
+            &format!("<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'>{form}</query></iq>"),
+        );
         let received = scenario.take(ALICE).concat();
         assert_eq!(received.matches("<body>").count(), 10, "{name}: {received}");
     }

@@ -146,7 +146,9 @@ impl SourceDomains {
             settings.push(match (*role, stored) {
                 ("accounts", _) => format!("a [[host]] with domain = \"{name}\""),
                 (_, Some((host, profile))) => stored_service_setting(role, name, host, profile),
-                _ if taken.insert((role, host)) => format!("{key} = \"{name}\" in the [[host]] of these {role}"),
+                _ if taken.insert((role, host)) => {
+                    format!("{key} = \"{name}\" in the [[host]] of these {role}")
+                }
                 ("nodes", _) => {
                     format!("\"{name}\" as a further entry of the list {key} in the [[host]] of these nodes")
                 }

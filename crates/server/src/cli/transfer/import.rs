@@ -167,7 +167,8 @@ fn domains(
         last = Some(owner);
     }
     for domain in unmatched {
-        let text = format!("--skip {domain} has no effect: the sources have no such domain; check the spelling");
+        let text =
+            format!("--skip {domain} has no effect: the sources have no such domain; check the spelling");
         cli_session.output.print_warning(&text, None);
     }
     if arguments.dry_run || domains.unserved().is_empty() {
