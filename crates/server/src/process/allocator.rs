@@ -20,9 +20,11 @@ pub(crate) async fn release_memory_periodically(services: Arc<SessionServices>) 
     }
 }
 
-/// Gives up the empty pages of this thread, and returns those to the system that have been free for some seconds.
-/// Without mimalloc, this does nothing.
+/// Gives up the empty pages of this thread, and returns all free pages to the system. Without mimalloc, this does
+/// nothing.
+///
+/// The collection is forced. Otherwise a thread keeps an empty page of each size class for up to 32 more collections.
 fn return_free_pages() {
     #[cfg(feature = "mimalloc")]
-    mimalloc::collect(false);
+    mimalloc::collect(true);
 }
