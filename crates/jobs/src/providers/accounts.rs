@@ -70,11 +70,15 @@ impl ExternalAccountState {
 }
 
 impl ProviderRegistry {
-    /// Reads the store, and loads no entity. `None` if there is no account.
+    /// Reads the store, and loads no entity. `None` if there is no account, or only a guest's temporary one, which
+    /// never belongs to a provider's user.
     ///
     /// # Errors
     /// The store did not respond.
     pub async fn external_state(&self, jid: &BareJid) -> ControlResult<Option<ExternalAccountState>> {
+        if stentor_xmpp::is_guest(jid) {
+            return Ok(None);
+        }
         let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         let state = |key| record(collection::STATE, key);
         let queries = vec![record(collection::ACCOUNT, CREDENTIALS), state(EXTERNAL), state(DISABLED)];

@@ -135,7 +135,8 @@ impl User {
         except: Option<&str>,
         effects: &mut Effects,
     ) -> CommandReply {
-        if self.account.is_none() {
+        // A password would let somebody else into a guest's conversation.
+        if self.account.is_none() || stentor_xmpp::is_guest(&self.jid) {
             return CommandReply::NotFound;
         }
         effects.put(ACCOUNT, CREDENTIALS, credentials);

@@ -32,6 +32,10 @@ struct StoredResetLink {
 
 /// Handles a request about the link. Each request reads the records first, so they run one at a time.
 pub(super) fn handle_request(user: &mut User, _: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
+    // A guest cannot have a password.
+    if stentor_xmpp::is_guest(&user.jid) {
+        return Err(StanzaCondition::ItemNotFound.into());
+    }
     // A link that was created before the provider was configured is no longer valid.
     user.ensure_no_provider().map_err(|_| StanzaCondition::ItemNotFound)?;
     exclusive(|_, _, _| {

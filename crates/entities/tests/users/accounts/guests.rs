@@ -2,6 +2,8 @@
 
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::accounts::CreateReset;
 
 const GUEST: &str = "guest-00112233445566778899aabbccddeeff@a.example/x";
 const BARE: &str = "guest-00112233445566778899aabbccddeeff@a.example";
@@ -66,4 +68,14 @@ fn host_without_guests_refuses_them() {
     scenario.connects(GUEST);
     scenario.assert_received(GUEST, &["no resource: not-allowed"]);
     assert_eq!(scenario.command(BARE, EntityCommand::CreateAccount("{}".into())), CommandReply::Exists);
+}
+
+#[test]
+fn guest_gets_no_password() {
+    let mut scenario = with_guest();
+    let set_password = EntityCommand::SetCredentials("{}".into(), None);
+    assert_eq!(scenario.command(BARE, set_password), CommandReply::NotFound);
+    let reset = CreateReset { token: "token".into(), ends: u64::MAX }.to_iq();
+    let reply = scenario.command(BARE, EntityCommand::Request(reset));
+    assert!(matches!(&reply, CommandReply::Response(response) if response.is_error()), "{reply:?}");
 }

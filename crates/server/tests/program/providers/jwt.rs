@@ -67,6 +67,31 @@ fn first_token_creates_the_account() {
 }
 
 #[test]
+fn token_does_not_open_the_account_of_a_guest() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let path = server.folder().join("stentor.toml");
+    let settings = fs::read_to_string(&path).unwrap();
+    fs::write(path, settings.replace("[host.login]", "anonymous = true\n[host.login]")).unwrap();
+    run(&server, "reload").unwrap();
+    let mut guest = connect(&server, DOMAIN);
+    auth(&mut guest, "ANONYMOUS", "trace");
+    assert_contains(&response(&mut guest), "<success");
+    guest.open_stream();
+    guest.read_until("</stream:features>");
+    let bound = guest.bind("a");
+    let (_, full_jid) = bound.split_once("<jid>").unwrap();
+    let (jid, _) = full_jid.split_once('/').unwrap();
+
+    let token = token_for(jid);
+    assert_contains(&plain(&server, jid, &token).1, "<account-disabled/>");
+    let check = run(&server, &format!("check login {jid} --password {token}"));
+    assert_contains(&check.unwrap_err(), "the name is not allowed");
+    drop(guest);
+    stop(server);
+}
+
+#[test]
 fn existing_account_keeps_its_data_not_its_password() {
     let server = CheckedServer::start(&[]);
     for jid in [JULIET, "romeo@example.org"] {
