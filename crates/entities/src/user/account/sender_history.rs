@@ -1,5 +1,7 @@
 //! The records by which an account detects duplicates outlive it for some minutes. A sender that crashes retransmits
 //! messages that the removed account has already received, and these must not reach the next account of that name.
+//! Nor may they be refused, since their sender would get a false error or a second one. So a guest keeps the records
+//! too, although its name is never used again.
 //!
 //! The records name the senders, so they expire. Only the time for which the entity runs counts: while a server is
 //! down, its senders cannot retransmit either. A new account keeps the records as its own.
@@ -20,11 +22,6 @@ impl User {
     pub(crate) fn erase_stored(&mut self, effects: &mut Effects) {
         effects.write(StoreWrite::Erase);
         self.receipts = None;
-        // A guest's name is never used again.
-        if stentor_xmpp::is_guest(&self.jid) {
-            self.delivery.rewrite_after_erase(effects);
-            return;
-        }
         self.delivery.rewrite_with_history(effects);
         if self.delivery.has_history() {
             effects.put(SUSPENDED, EXPIRY_RECORD, "{}");

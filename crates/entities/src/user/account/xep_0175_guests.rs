@@ -1,6 +1,6 @@
 //! XEP-0175 Best Practices for Use of SASL ANONYMOUS, version 1.2: guests, if a host accepts them. A guest has an
 //! account for as long as a client is connected or may return. Then all its data is deleted. A guest cannot reach
-//! other servers, store files, or create rooms and nodes.
+//! other servers, store files, or create rooms and nodes other than its personal ones.
 
 use crate::user::User;
 use crate::user::feature::{ProtocolFeature, StanzaDirection};

@@ -1,6 +1,7 @@
 //! XEP-0175: clients without an account, on a host that allows guests.
 
 use crate::Scenario;
+use crate::scenario::SENDERS_RETENTION_SECONDS;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::CreateReset;
@@ -60,6 +61,38 @@ fn guest_account_is_deleted_on_logout() {
     assert_ne!(scenario.rows(BARE), 0);
     assert_eq!(scenario.command(BARE, EntityCommand::Flush), CommandReply::Done);
     assert_eq!(scenario.rows(BARE), 0);
+}
+
+/// Crashes before Alice's log shows that her message has arrived. Returns the messages that she gets afterwards.
+fn messages_after_crash(scenario: &mut Scenario) -> Vec<String> {
+    scenario.restarts();
+    scenario.command(BARE, EntityCommand::Flush);
+    scenario.wakes_all();
+    scenario.connects(A);
+    scenario.sends(A, "<presence/>");
+    scenario.advance_time(10);
+    scenario.take(A).into_iter().filter(|stanza| stanza.starts_with("<message")).collect()
+}
+
+#[test]
+fn message_that_a_guest_received_does_not_bounce_after_a_crash() {
+    let mut scenario = with_guest();
+    scenario.sends(A, &format!("<message to='{BARE}' type='chat' id='1'><body>hello</body></message>"));
+    scenario.assert_received(GUEST, &["<message …<body>hello</body>…"]);
+    scenario.closes(GUEST);
+    assert_eq!(messages_after_crash(&mut scenario), [""; 0]);
+    scenario.advance_time(SENDERS_RETENTION_SECONDS);
+    assert_eq!(scenario.rows(BARE), 0);
+}
+
+#[test]
+fn message_that_a_guest_missed_bounces_once_after_a_crash() {
+    let mut scenario = Scenario::federated(&[A]);
+    scenario.lets_in_guests();
+    scenario.connects(GUEST);
+    scenario.sends(A, &format!("<message to='{BARE}' type='chat' id='1'><body>hello</body></message>"));
+    let messages = messages_after_crash(&mut scenario);
+    assert!(matches!(&messages[..], [error] if error.contains("<service-unavailable")), "{messages:?}");
 }
 
 #[test]
