@@ -52,6 +52,9 @@ pub trait LoginProviders: Send + Sync {
     /// True if a provider checks the logins of this domain.
     fn has_provider(&self, domain: &str) -> bool;
 
+    /// True if the provider of this domain accepts only signed tokens, even in place of a password.
+    fn uses_signed_tokens(&self, domain: &str) -> bool;
+
     /// Checks a login. Pass the result to
     /// [`SaslExchange::on_provider_verdict`](crate::SaslExchange::on_provider_verdict).
     fn verify(self: Arc<Self>, login: ProviderLogin) -> ProviderFuture<ProviderVerdict>;

@@ -25,6 +25,10 @@ impl LoginProviders for ProviderRegistry {
         self.for_domain(domain).is_some()
     }
 
+    fn uses_signed_tokens(&self, domain: &str) -> bool {
+        self.for_domain(domain).is_some_and(|limited| matches!(limited.provider, LoginProvider::Jwt(_)))
+    }
+
     /// The call continues if the client disconnects. Otherwise a disconnect would bypass the concurrency limit.
     fn verify(self: Arc<Self>, login: ProviderLogin) -> ProviderFuture<ProviderVerdict> {
         let call = tokio::spawn(async move { self.log_in(&login).await });

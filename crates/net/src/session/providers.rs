@@ -11,12 +11,13 @@ use stentor_auth::{ProviderLogin, SaslFailure};
 use stentor_stream::PostponeReason;
 
 impl Session {
-    /// Has the provider check a password or a token. A token without a name cannot be guessed, so earlier failures do
-    /// not block it.
+    /// Has the provider check a password or a token. A signed token, or one without a name, cannot be guessed, so
+    /// earlier failures do not block it.
     pub(super) fn check_with_provider(&mut self, login: ProviderLogin, actor: &mut Context<Self>) {
+        let is_signed = self.services.providers.uses_signed_tokens(&login.domain);
         let login_decision = self.unauthenticated.as_mut().map(|guard| match &login.account {
-            Some(account) => guard.begin_attempt(account, Instant::now()),
-            None => LoginDecision::AllowedAfter(Duration::ZERO),
+            Some(account) if !is_signed => guard.begin_attempt(account, Instant::now()),
+            _ => LoginDecision::AllowedAfter(Duration::ZERO),
         });
         let Some(LoginDecision::AllowedAfter(wait)) = login_decision else {
             self.postpone_login(PostponeReason::TooManyFailures);

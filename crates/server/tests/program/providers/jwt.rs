@@ -67,6 +67,18 @@ fn first_token_creates_the_account() {
 }
 
 #[test]
+fn refused_tokens_do_not_block_a_valid_one() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    // Ten wrong passwords block an account for their address.
+    for _ in 0..10 {
+        assert_contains(&plain(&server, JULIET, &token_for("romeo")).1, "<not-authorized/>");
+    }
+    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<success");
+    stop(server);
+}
+
+#[test]
 fn token_does_not_open_the_account_of_a_guest() {
     let server = CheckedServer::start(&[]);
     configure(&server, BY_SECRET, "");
