@@ -15,6 +15,9 @@ use crate::request::{ConsoleRequest, FormValues};
 /// The hidden field with the values that the form showed, as JSON.
 pub(crate) const SHOWN_FIELD: &str = "_shown";
 
+/// The key in [`SHOWN_FIELD`] that says whose values they are.
+const SUBJECT_KEY: &str = "_subject";
+
 /// An operation whose form starts with the current values.
 struct EditForm {
     operation: &'static str,
@@ -78,6 +81,8 @@ pub(crate) struct CurrentValues {
     fields: Vec<(InputField, String)>,
     /// The fields that say what is edited, such as the room.
     subject_fields: Vec<String>,
+    /// Identifies what is edited: a domain, or the values of `subject_fields` as JSON.
+    subject: String,
 }
 
 /// A submitted form, compared with what it showed.
@@ -105,6 +110,9 @@ impl CurrentValues {
         let (source, path) = form.source;
         let source = OperationEntry::find(source)?;
         let input = request.parse_form(source, domain, values).await?;
+        let subject_fields: Vec<_> = source.fields().into_iter().map(|field| field.name).collect();
+        // A form may name its domain or leave it out, and means the same one.
+        let subject = if subject_fields == ["host"] { domain.to_owned() } else { input.to_string() };
         let output = request.dispatch(source.metadata.name, input).await?;
         let mut fields = Vec::new();
         for field in entry.fields() {
@@ -114,8 +122,7 @@ impl CurrentValues {
                 fields.push((field, text));
             }
         }
-        let subject_fields = source.fields().into_iter().map(|field| field.name).collect();
-        Ok(Some(Self { fields, subject_fields }))
+        Ok(Some(Self { fields, subject_fields, subject }))
     }
 
     /// The current value of a field, if the form edits it.
@@ -126,19 +133,23 @@ impl CurrentValues {
     /// The value of [`SHOWN_FIELD`] for a form that shows these values.
     pub(crate) fn to_json(&self) -> String {
         let texts = self.fields.iter().map(|(field, text)| (field.name.clone(), Value::from(text.as_str())));
-        Value::Object(texts.collect()).to_string()
+        let subject = (SUBJECT_KEY.to_owned(), Value::from(self.subject.as_str()));
+        Value::Object(texts.chain([subject]).collect()).to_string()
     }
 
     /// Compares a submitted form with what it showed. A form that showed no values counts as a fresh one.
+    /// If the person has chosen another subject, such as another domain, that subject gets all the submitted values.
     pub(crate) fn compare(&self, values: &FormValues) -> FormEdits {
         let shown: BTreeMap<String, String> =
             serde_json::from_str(values.get(SHOWN_FIELD)).unwrap_or_default();
+        let is_other_subject = shown.get(SUBJECT_KEY).is_some_and(|subject| *subject != self.subject);
         let mut edits = FormEdits::default();
         for (field, current) in &self.fields {
             let submitted =
                 if field.is_list { values.all(&field.name) } else { values.get(&field.name).to_owned() };
             let edit = match shown.get(&field.name) {
                 _ if !values.contains(&field.name) => FieldEdit::Untouched,
+                Some(_) if is_other_subject => FieldEdit::of_field(field, current, &submitted, current),
                 Some(shown) => FieldEdit::of_field(field, shown, &submitted, current),
                 None if submitted.is_empty() => FieldEdit::Untouched,
                 None => FieldEdit::of_field(field, current, &submitted, current),

@@ -83,6 +83,39 @@ fn stale_form_keeps_the_changes_of_others() {
 }
 
 #[test]
+fn form_saves_what_it_shows_for_another_domain_or_room() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    let login = console.log_in_by_link("");
+    let submit = |operation: &str, opened: &str, form: &str| {
+        let shown = shown_values(&console.get(&login, &format!("do/{operation}?{opened}")).body);
+        let response = console.post(&login, &format!("do/{operation}"), &format!("{shown}&{form}"));
+        assert!(response.status < 400, "{form}: {response:?}");
+    };
+    console.run("welcome change Hello", "");
+    for text in ["Hello", "Other", ""] {
+        submit("welcome.change", "host=", &format!("host=example.net&text={text}"));
+        assert_eq!(console.run("welcome show --host example.net", "text"), text);
+    }
+    assert_eq!(console.run("welcome show", "text"), "Hello");
+
+    // To name the default domain is not to choose another one.
+    let stale = shown_values(&console.get(&login, "do/welcome.change").body);
+    console.run("welcome change Theirs", "");
+    console.post(&login, "do/welcome.change", &format!("{stale}&host=example.org&text=Hello"));
+    assert_eq!(console.run("welcome show", "text"), "Theirs");
+
+    let other = "other@rooms.example.org";
+    for room in [ROOM, other] {
+        console.run(&format!("room create {room} --owner {JULIET}"), "");
+    }
+    console.run(&format!("room change {ROOM} membersonly=1"), "");
+    submit("room.config", "room=board", "room=other&membersonly=true");
+    assert_eq!(server.run_json(&["room", "show", other])["values"]["membersonly"], true);
+    console.stop(&[]);
+}
+
+#[test]
 fn name_with_a_dot_means_the_account() {
     let console = ConsoleFixture::start();
     let server = &console.server;
