@@ -40,6 +40,19 @@ pub struct AuditEvent {
     pub created: Option<String>,
     /// Why the operation failed.
     pub error: Option<String>,
+    /// The affected domain. `null` for the whole server, and in entries that an earlier release wrote.
+    pub domain: Option<String>,
+}
+
+impl AuditEvent {
+    /// What the action was about, for people. It has the domain unless the room or the account shows it.
+    pub fn subjects(&self) -> Vec<&str> {
+        let account_domain = self.account.as_deref().and_then(|account| account.rsplit('@').next());
+        let is_domain_evident = self.room.is_some() || account_domain == self.domain.as_deref();
+        let domain = if is_domain_evident { &None } else { &self.domain };
+        let subjects = [&self.room, &self.account, domain, &self.detail, &self.created];
+        subjects.into_iter().flatten().map(String::as_str).collect()
+    }
 }
 
 /// How an operation ended.
@@ -79,7 +92,6 @@ pub(crate) struct PendingAudit<'a> {
     context: &'a AdminContext,
     metadata: &'a OperationMetadata,
     entry: AuditRecord,
-    domain: Option<String>,
     /// Its id, once it is stored.
     id: Option<u64>,
 }
@@ -124,7 +136,11 @@ impl<'a> PendingAudit<'a> {
         if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }
-        let domain = caller.domain.clone().or_else(|| context.host_of(target.domains.first()?));
+        let domain = match (&caller.domain, target.domains.first()) {
+            (Some(own), _) => Some(own.clone()),
+            (None, Some(named)) => context.host_of(named),
+            (None, None) => target.defaults_to_first_host.then(|| context.first_host()),
+        };
         let event = AuditEvent {
             by: caller.identity.to_string(),
             operation: metadata.name.to_owned(),
@@ -134,9 +150,10 @@ impl<'a> PendingAudit<'a> {
             outcome: AuditOutcome::Begun,
             created: None,
             error: None,
+            domain,
         };
         let entry = AuditRecord { v: VERSION, at: AdminContext::now(), event };
-        let mut audit = Self { context, metadata, entry, domain, id: None };
+        let mut audit = Self { context, metadata, entry, id: None };
         if metadata.effect == OperationEffect::Stops {
             // Afterwards the store may be closed.
             audit.entry.event.outcome = AuditOutcome::Done;
@@ -152,7 +169,7 @@ impl<'a> PendingAudit<'a> {
     /// Ends the entry with what the operation has done, or with its error.
     pub(crate) async fn finish(mut self, result: Result<AuditedOutput, ControlError>) {
         let command = self.metadata.command();
-        let AuditEvent { by, account, room, detail, outcome, created, error, .. } = &mut self.entry.event;
+        let AuditEvent { by, account, room, detail, outcome, created, error, domain, .. } = &mut self.entry.event;
         match result {
             Ok(AuditedOutput { created: name, detail: changes }) => {
                 if let Some(changes) = changes {
@@ -165,6 +182,7 @@ impl<'a> PendingAudit<'a> {
                     by,
                     account,
                     room,
+                    domain,
                     detail,
                     invitation,
                     created = made,
@@ -174,7 +192,7 @@ impl<'a> PendingAudit<'a> {
                 *created = name;
             }
             Err(why) => {
-                tracing::info!(command, by, account, room, detail, error = %why, "a command of the operator failed");
+                tracing::info!(command, by, account, room, domain, detail, error = %why, "a command of the operator failed");
                 *outcome = AuditOutcome::Failed;
                 *error = Some(truncate_text(why.message));
             }
@@ -201,7 +219,7 @@ impl<'a> PendingAudit<'a> {
         let value = serde_json::to_string(&self.entry).map_err(ControlError::unexpected)?;
         let request = match self.id {
             Some(id) => RegistryRequest::Amend(id, value),
-            None => RegistryRequest::Append { domain: self.domain.as_deref().map(index), value },
+            None => RegistryRequest::Append { domain: self.entry.event.domain.as_deref().map(index), value },
         };
         self.id = registry::appended_id(&self.context.update_registry(request).await?).or(self.id);
         Ok(())

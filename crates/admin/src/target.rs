@@ -9,6 +9,8 @@ pub struct OperationTarget {
     pub(crate) domains: Vec<String>,
     /// True if the operation limits itself to the caller's domain.
     pub(crate) is_filtered: bool,
+    /// True if it is about the first host, unless `domains` or the caller's limit names another.
+    pub(crate) defaults_to_first_host: bool,
     /// True if it continues an operation that the audit log has already.
     pub(crate) is_continued: bool,
     /// The accounts that it changes. A caller with fewer rights than one of them is refused.
@@ -43,6 +45,11 @@ impl OperationTarget {
     /// [`Caller::domain`](crate::Caller::domain).
     pub fn filtered(domain: Option<&str>) -> Self {
         Self { is_filtered: true, ..domain.map_or_else(Self::server, Self::domain) }
+    }
+
+    /// The domain that the input names. Otherwise the caller's domain, or else the first host.
+    pub fn domain_or_default(domain: Option<&str>) -> Self {
+        Self { defaults_to_first_host: true, ..Self::filtered(domain) }
     }
 
     /// Adds an account that the operation changes, and names it in the audit log. It may be of any domain. A caller

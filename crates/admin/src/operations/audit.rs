@@ -64,7 +64,7 @@ impl List {
         let has = |filter: &Option<String>, text: &str| {
             filter.as_ref().is_none_or(|filter| text.to_lowercase().contains(&filter.to_lowercase()))
         };
-        let about = [&event.account, &event.room, &event.detail, &event.created];
+        let about = [&event.account, &event.room, &event.domain, &event.detail, &event.created];
         let operation = self.operation.as_ref().map(|name| name.replace('.', " "));
         let names = [event.operation.replace('.', " "), command_name(&event.operation)];
         has(&self.by, &event.by)
@@ -121,13 +121,12 @@ impl Operation for List {
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |AuditEntry { time, event, .. }: &AuditEntry| {
-            let about = [&event.room, &event.account, &event.detail, &event.created].into_iter().flatten();
             let outcome = match event.outcome {
                 AuditOutcome::Begun => "begun".to_owned(),
                 AuditOutcome::Done => "done".to_owned(),
                 AuditOutcome::Failed => format!("failed: {}", event.error.as_deref().unwrap_or_default()),
             };
-            let about = about.map(String::as_str).collect::<Vec<_>>().join(", ");
+            let about = event.subjects().join(", ");
             vec![time.clone(), event.by.clone(), event.operation.clone(), about, outcome]
         };
         table(

@@ -71,7 +71,7 @@ impl Operation for Invite {
 
     fn target(&self) -> OperationTarget {
         let target =
-            OperationTarget::filtered(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
+            OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
         let target = self.groups.iter().fold(target, |target, group| target.with_domain(group.domain()));
         self.contact
             .iter()

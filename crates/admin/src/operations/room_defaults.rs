@@ -117,7 +117,7 @@ impl Operation for Set {
             .map(|change| format!("{:.40}", change.name))
             .take(30);
         let names: Vec<String> = self.reset.then(|| "reset".to_owned()).into_iter().chain(names).collect();
-        OperationTarget::filtered(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
+        OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RoomDefaults> {

@@ -71,7 +71,7 @@ impl Operation for Change {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
+        OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str))
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {

@@ -96,8 +96,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
     let mut table =
         TableCard::new("", &["What", "About", "Who", "When", "Outcome"], "No entries were found.");
     for AuditEntry { time: when, event, .. } in &entries {
-        let mut about =
-            [&event.account, &event.room, &event.detail, &event.created].into_iter().flatten().cloned();
+        let mut about = event.subjects().into_iter();
         let outcome = match event.outcome {
             AuditOutcome::Begun => TableCell::badge("Begun", StatusTone::Warn),
             AuditOutcome::Done => TableCell::badge("Done", StatusTone::Good),

@@ -447,3 +447,25 @@ fn button_to_publish_names_the_account() {
     assert!(nodes().contains("do/node.publish?from=juliet"));
     console.stop(&[]);
 }
+
+#[test]
+fn audit_log_names_the_domain() {
+    let console = ConsoleFixture::start();
+    let login = console.log_in_by_link("");
+    for (operation, form, domain) in [
+        ("welcome.change", "text=Hello", "example.org"),
+        ("room.set-defaults", "host=example.net&membersonly=true", "example.net"),
+        ("announce", "host=example.net&text=Hello", "example.net"),
+        ("user.ban", "host=example.net&jid=bot@far.example&_sure=yes", "example.net"),
+    ] {
+        let response = console.post(&login, &format!("do/{operation}"), form);
+        assert!(response.status < 400, "{response:?}");
+        let entries = console.server.run_json(&["audit", "--domain", domain, "--operation", operation]);
+        assert_eq!(entries[0]["domain"], domain, "{operation}");
+        let page = console.get(&login, &format!("audit?operation={operation}")).body;
+        assert!(between(&page, "<tbody", "</tbody>").unwrap().contains(domain), "{page}");
+        let csv = console.get(&login, &format!("export/audit?operation={operation}")).body;
+        assert!(csv.contains(domain), "{csv}");
+    }
+    console.stop(&[]);
+}
