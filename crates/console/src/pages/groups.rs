@@ -81,7 +81,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     page.intro = group.to_owned();
     page.set_actions([
         action("Add members", &groups::Add::METADATA, &[]).map(PageLink::main),
-        if entry.is_directory {
+        if entry.is_directory || !request.may_call(&groups::Add::METADATA) {
             None
         } else {
             request.action("Invite", &invitations::Invite::METADATA, &[("host", host), ("groups", group)])

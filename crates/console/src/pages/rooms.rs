@@ -92,7 +92,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
     page.intro = details.settings.get("roomname").cloned().unwrap_or_default();
     let values = json!(details.values);
     let is = |name| at(&values, &[name]) == true;
-    let privacy = if is("membersonly") { "Members only" } else { "Open" };
+    let privacy = match (is("membersonly"), is("passwordprotectedroom")) {
+        (true, _) => "Members only",
+        (false, true) => "Private with a password",
+        (false, false) => "Open",
+    };
     page.state = Some(TableCell::badge(
         format!("{privacy}, {}", if is("publicroom") { "listed" } else { "hidden" }),
         StatusTone::Plain,

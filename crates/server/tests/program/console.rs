@@ -469,3 +469,30 @@ fn audit_log_names_the_domain() {
     }
     console.stop(&[]);
 }
+
+#[test]
+fn moderator_is_offered_no_invitation_to_a_group() {
+    let console = ConsoleFixture::start();
+    console.run("group create sales@example.org", "");
+    for (role, is_offered) in [("moderate", false), ("administer", true)] {
+        let login = console.log_in_by_link(&format!("--role {role}"));
+        let group = console.get(&login, "groups?show=sales@example.org").body;
+        assert_eq!(group.contains("do/invite"), is_offered, "{role}");
+        let form = console.get(&login, "do/invite").body;
+        for field in ["groups", "contact"] {
+            assert_eq!(form.contains(&format!("name=\"{field}\"")), is_offered, "{role} {field}");
+        }
+    }
+    console.stop(&[]);
+}
+
+#[test]
+fn room_with_a_password_is_not_called_open() {
+    const ROOM: &str = "board@rooms.example.org";
+    let console = ConsoleFixture::start();
+    console.run(&format!("room create {ROOM} --owner {JULIET}"), "");
+    console.run(&format!("room change {ROOM} passwordprotectedroom=1 roomsecret=secret"), "");
+    let page = console.get(&console.log_in_by_link(""), &format!("rooms?show={ROOM}")).body;
+    assert!(page.contains("Private with a password, "), "{page}");
+    console.stop(&[]);
+}
