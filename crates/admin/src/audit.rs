@@ -169,7 +169,8 @@ impl<'a> PendingAudit<'a> {
     /// Ends the entry with what the operation has done, or with its error.
     pub(crate) async fn finish(mut self, result: Result<AuditedOutput, ControlError>) {
         let command = self.metadata.command();
-        let AuditEvent { by, account, room, detail, outcome, created, error, domain, .. } = &mut self.entry.event;
+        let AuditEvent { by, account, room, detail, outcome, created, error, domain, .. } =
+            &mut self.entry.event;
         match result {
             Ok(AuditedOutput { created: name, detail: changes }) => {
                 if let Some(changes) = changes {

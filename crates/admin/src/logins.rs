@@ -44,7 +44,14 @@ enum LoginPrincipal {
     /// The id of a token that exists only for this login.
     Link(String),
     /// An account, with the digest of its credential. So a new password ends the login.
-    Account { jid: String, credential: String },
+    Account {
+        jid: String,
+        credential: String,
+        /// The result of `reconfirmed_at` at the login. It is compared for equality, so the members' clocks do not
+        /// matter. Format level 4.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reconfirmed: Option<u64>,
+    },
 }
 
 /// An account whose password was right. A login that is made from it ends with that password, also if the password
@@ -106,6 +113,12 @@ impl AdminContext {
         Ok(found.into_account().map(|credential| digest(&credential.to_json())))
     }
 
+    /// When an account last showed a signed token after its provider's `session_seconds` had passed.
+    async fn reconfirmed_at(&self, jid: &BareJid) -> OperationResult<Option<u64>> {
+        let state = self.providers.external_state(jid).await?;
+        Ok(state.and_then(|state| state.identity.reconfirmed))
+    }
+
     async fn caller_for_principal(
         &self,
         principal: &LoginPrincipal,
@@ -129,13 +142,14 @@ impl AdminContext {
         }
     }
 
-    /// The holder's account, if it still has that credential, and its provider still admits it.
+    /// The holder's account, if it still has that credential, and its provider has admitted it without a break.
     async fn principal_account(&self, principal: &LoginPrincipal) -> OperationResult<Option<BareJid>> {
-        let LoginPrincipal::Account { jid, credential } = principal else { return Ok(None) };
+        let LoginPrincipal::Account { jid, credential, reconfirmed } = principal else { return Ok(None) };
         let Ok(jid) = BareJid::parse(jid) else { return Ok(None) };
         // A login is shorter than the time for which an outage of the provider is tolerated.
         let is_valid = self.credential_digest(&jid).await?.as_ref() == Some(credential)
-            && self.providers.is_still_admitted(&jid, Self::now()).await?;
+            && self.providers.is_still_admitted(&jid, Self::now()).await?
+            && self.reconfirmed_at(&jid).await? == *reconfirmed;
         Ok(is_valid.then_some(jid))
     }
 
@@ -156,7 +170,9 @@ impl AdminContext {
             // A login provider has created the account during the check.
             None => self.credential_digest(jid).await?.unwrap_or_default(),
         };
-        let principal = LoginPrincipal::Account { jid: jid.to_string(), credential };
+        // Read last, since this very login may have changed it.
+        let reconfirmed = self.reconfirmed_at(jid).await?;
+        let principal = LoginPrincipal::Account { jid: jid.to_string(), credential, reconfirmed };
         Ok(Some(PasswordProof { principal, at: Self::now() }))
     }
 

@@ -70,8 +70,8 @@ impl Operation for Invite {
     type Output = InvitationDetails;
 
     fn target(&self) -> OperationTarget {
-        let target =
-            OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str)).detail(self.name.clone());
+        let target = OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str))
+            .detail(self.name.clone());
         let target = self.groups.iter().fold(target, |target, group| target.with_domain(group.domain()));
         self.contact
             .iter()

@@ -37,6 +37,10 @@ pub struct ExternalIdentity {
     /// When the person last showed a signed token, in milliseconds since 1970 UTC. Zero: never.
     #[serde(default)]
     pub confirmed: u64,
+    /// When the person last showed a signed token after the previous one had expired, in milliseconds since 1970 UTC.
+    /// A login to a web page ends when this changes. Format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reconfirmed: Option<u64>,
     /// The latest change of the password that the provider has named: a time, or `PASSWORD_WAS_RESET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_changed: Option<String>,
@@ -63,6 +67,7 @@ impl ExternalIdentity {
             id,
             issuer,
             confirmed: if is_confirmed { now.unix } else { self.confirmed },
+            reconfirmed: self.reconfirmed,
             password_changed,
         }
     }
@@ -205,8 +210,9 @@ fn admit(
             complete_admission(user, request.now, effects)
         });
     }
-    // Until now, only the time of the last confirmation has kept the devices' tokens from working.
+    // Until now, only the time of the last confirmation has kept devices' tokens and logins to pages from working.
     if has_expired {
+        updated.reconfirmed = Some(now.unix);
         return with_clients(|user, request, records, effects| {
             expire_tokens(&records, effects);
             updated.put(effects);

@@ -6,6 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::console_client::ConsoleFixture;
 use stentor_testkit::certificates::write_certificate;
 use stentor_testkit::checked::PASSWORD;
 use stentor_testkit::mock_service::MockService;
@@ -240,6 +241,30 @@ fn expired_device_token_stays_revoked_after_the_next_login() {
     assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
     drop(juliet);
     stop(server);
+}
+
+#[test]
+fn expired_console_login_stays_ended_after_the_next_login() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    configure(server, BY_SECRET, "");
+    let log_in_by_app = || assert_contains(&plain(server, JULIET, &token_for("juliet")).1, "<success");
+    let form = format!("address={JULIET}&password={}", token_for("juliet"));
+    log_in_by_app();
+    console.run(&format!("admin grant {JULIET} --role read"), "");
+    let old = console.log_in("/console/login", &form).expect("a login");
+    log_in_by_app();
+    assert!(console.is_logged_in(&old));
+
+    configure(server, &format!("{BY_SECRET}jwt.session_seconds = 1"), "");
+    wait_for("the login expires", || !console.is_logged_in(&old));
+    log_in_by_app();
+    // With the default lifetime, only a revocation can refuse the login.
+    configure(server, BY_SECRET, "");
+    let new = console.log_in("/console/login", &form).expect("a login");
+    assert!(console.is_logged_in(&new));
+    assert!(!console.is_logged_in(&old));
+    console.stop(&[]);
 }
 
 #[test]
