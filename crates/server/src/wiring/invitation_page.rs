@@ -74,6 +74,12 @@ pub(super) fn to_guest_error(error: AccountFormError) -> AccountLinkError {
         AccountFormError::Input(error) => return to_input_message(error),
         AccountFormError::Refused(error) => error,
     };
+    // A script can refuse with any condition. One that has failed gives `internal-server-error`.
+    if let Some(text) = error.text
+        && error.condition != StanzaCondition::InternalServerError
+    {
+        return AccountLinkError::Rejected(text);
+    }
     let id = match error.condition {
         StanzaCondition::ItemNotFound => return AccountLinkError::Invalid,
         StanzaCondition::ResourceConstraint => return AccountLinkError::Busy,
@@ -82,10 +88,7 @@ pub(super) fn to_guest_error(error: AccountFormError) -> AccountLinkError {
         StanzaCondition::ServiceUnavailable => "refused-closed",
         _ => return AccountLinkError::Internal,
     };
-    match error.text {
-        Some(text) => AccountLinkError::Rejected(text),
-        None => AccountLinkError::BadInput { id, value: String::new() },
-    }
+    AccountLinkError::BadInput { id, value: String::new() }
 }
 
 fn to_input_message(error: AccountInputError) -> AccountLinkError {
@@ -97,4 +100,26 @@ fn to_input_message(error: AccountInputError) -> AccountLinkError {
         AccountInputError::ShortPassword(length) => ("refused-short", length.to_string()),
     };
     AccountLinkError::BadInput { id, value }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_xmpp::StanzaError;
+
+    #[test]
+    fn refusal_of_a_script_is_shown_with_any_condition() {
+        let convert = |condition| to_guest_error(StanzaError::new(condition).with_text("Pay first.").into());
+        for condition in [
+            StanzaCondition::PolicyViolation,
+            StanzaCondition::Forbidden,
+            StanzaCondition::ItemNotFound,
+            StanzaCondition::ResourceConstraint,
+            StanzaCondition::Conflict,
+        ] {
+            let error = convert(condition);
+            assert!(matches!(&error, AccountLinkError::Rejected(text) if text == "Pay first."), "{error:?}");
+        }
+        assert!(matches!(convert(StanzaCondition::InternalServerError), AccountLinkError::Internal));
+    }
 }
