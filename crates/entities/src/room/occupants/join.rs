@@ -153,9 +153,14 @@ impl Room {
         }
         let JoinRequest { user, address, stanza, .. } = join;
         let request = AccessRequest { user, nick: address.resource(), is_entering: true, stanza };
-        let Some(JoinTerms { settings, .. }) = self.authorize(now, request, effects)? else {
+        let Some(JoinTerms { affiliation, settings }) = self.authorize(now, request, effects)? else {
             return Ok(false);
         };
+        if let Some(affiliation) = affiliation {
+            self.check_can_enter(join, affiliation)?;
+            self.check_nick(user, address)?;
+            self.affiliate_by_script(now, user, affiliation, effects)?;
+        }
         self.check_join(now, join)?;
         then(self, effects);
         if let Some(Ok(config)) = settings.map(|settings| apply_changes(self.config.clone(), &settings, &[]))
@@ -332,7 +337,7 @@ impl Room {
     /// Checks that a person may enter, and may have this nickname.
     fn check_join(&self, now: Now, join: JoinRequest<'_>) -> Result<(), StanzaError> {
         if self.lifecycle.exists() {
-            self.check_can_enter(join)?;
+            self.check_can_enter(join, self.affiliations.effective(join.user))?;
         } else {
             self.check_can_create(now, join.user)?;
         }
@@ -370,25 +375,26 @@ impl Room {
         }
     }
 
-    /// Checks that somebody may enter an existing room (7.2.6 to 7.2.11).
+    /// Checks that somebody with this affiliation may enter an existing room (7.2.6 to 7.2.11).
     fn check_can_enter(
         &self,
         JoinRequest { user, address, password, .. }: JoinRequest<'_>,
+        affiliation: RoomAffiliation,
     ) -> Result<(), StanzaError> {
-        self.check_access(user)?;
+        self.check_access_as(user, affiliation)?;
         if !self.config.accepts_password(password) {
             Err(StanzaCondition::NotAuthorized.into())
-        } else if self.is_full_for(user, address) {
+        } else if self.is_full_for(affiliation, address) {
             Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
         } else {
             Ok(())
         }
     }
 
-    /// True if the room has no place for this person. A further client of an occupant needs none.
-    pub(super) fn is_full_for(&self, user: &BareJid, address: &FullJid) -> bool {
+    /// True if the room has no place for a person with this affiliation. A further client of an occupant needs none.
+    pub(super) fn is_full_for(&self, affiliation: RoomAffiliation, address: &FullJid) -> bool {
         let reserve =
-            if self.affiliations.effective(user) >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+            if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
         self.occupants.len() >= self.config.occupants_max() + reserve
             && self.occupants.get(address.resource()).is_none()
     }

@@ -35,6 +35,9 @@ pub(crate) struct AccessRequest<'a> {
 
 impl Room {
     /// Decides a request for access. `None` if its stanza is parked, and is dispatched again later.
+    ///
+    /// If a script lowers the affiliation of a person who enters, that is stored at once. A higher one is returned in
+    /// the terms, because the person must not get it from a join that fails.
     pub(crate) fn authorize(
         &mut self,
         now: Now,
@@ -47,22 +50,34 @@ impl Room {
         self.check_bans(user, current)?;
         let Some(terms) = self.filter_access(now, request, effects)? else { return Ok(None) };
         if !self.lifecycle.exists() {
-            return Ok(Some(terms));
+            return Ok(Some(JoinTerms { affiliation: None, ..terms }));
         }
         let is_changeable = current != RoomAffiliation::Owner;
         let affiliation = match terms.affiliation {
-            Some(given) if is_changeable && request.is_entering && given != current => {
-                self.affiliations.check_capacity_for(user)?;
-                let record = self.affiliations.with_affiliation(user, given);
-                let actor = RoomActor { jid: &user.to_jid(), nick: None };
-                self.affiliate(now, user, record, Some(actor), effects);
-                given
-            }
+            Some(given) if is_changeable && request.is_entering => given,
             Some(given) if is_changeable => given.min(current),
             _ => current,
         };
+        if request.is_entering && affiliation < current {
+            self.affiliate_by_script(now, user, affiliation, effects)?;
+        }
         self.check_access_as(user, affiliation)?;
-        Ok(Some(terms))
+        Ok(Some(JoinTerms { affiliation: (affiliation > current).then_some(affiliation), ..terms }))
+    }
+
+    /// Stores the affiliation that a script has given a person who enters.
+    pub(crate) fn affiliate_by_script(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        affiliation: RoomAffiliation,
+        effects: &mut Effects,
+    ) -> StanzaResult {
+        self.affiliations.check_capacity_for(user)?;
+        let record = self.affiliations.with_affiliation(user, affiliation);
+        let actor = RoomActor { jid: &user.to_jid(), nick: None };
+        self.affiliate(now, user, record, Some(actor), effects);
+        Ok(())
     }
 
     /// Decides whether a person who is not entering has access. `None` if the stanza is parked.
@@ -83,7 +98,8 @@ impl Room {
         self.check_access_as(user, self.affiliations.effective(user))
     }
 
-    fn check_access_as(&self, user: &BareJid, affiliation: RoomAffiliation) -> StanzaResult {
+    /// Like [`Self::check_access`], as if the person had this affiliation.
+    pub(crate) fn check_access_as(&self, user: &BareJid, affiliation: RoomAffiliation) -> StanzaResult {
         self.check_bans(user, affiliation)?;
         match self.lifecycle {
             RoomLifecycle::Locked if affiliation != RoomAffiliation::Owner => {

@@ -179,6 +179,32 @@ fn reading_has_no_effects_of_the_script() {
 }
 
 #[test]
+fn failed_join_gets_no_affiliation_from_a_script() {
+    let is_member = |scenario: &mut Scenario| {
+        scenario.clear();
+        administers(scenario, A, "get", "<item affiliation='member'/>");
+        scenario.take(A).concat().contains(CAROL)
+    };
+    for (settings, nick, condition) in [
+        (&[("roomsecret", "x")][..], "carol", "not-authorized"),
+        (&[("maxusers", "1")][..], "carol", "service-unavailable"),
+        (&[][..], "ann", "conflict"),
+    ] {
+        let mut scenario = new_scenario();
+        configures(&mut scenario, A, &[("membersonly", "1")]);
+        configures(&mut scenario, A, settings);
+        scenario.installs_script(ScriptHook::RoomEnter, |_| Ok(json!({ "affiliation": "member" })));
+        scenario.sends(C, &join(nick));
+        assert!(scenario.take(C).concat().contains(condition), "{condition}");
+        assert!(!is_member(&mut scenario), "{condition}");
+
+        configures(&mut scenario, A, &[("roomsecret", ""), ("maxusers", "none")]);
+        scenario.sends(C, &join("carol"));
+        assert!(is_member(&mut scenario), "{condition}");
+    }
+}
+
+#[test]
 fn webhook_names_no_banned_member_as_absent() {
     let mut scenario = new_scenario();
     affiliates(&mut scenario, "member");
