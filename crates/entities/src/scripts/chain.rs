@@ -182,6 +182,11 @@ impl ScriptRunner {
         last.and_then(|suspended| suspended.responses.last()).is_some_and(|(.., response)| response.is_none())
     }
 
+    /// The stanzas that wait for a web service.
+    pub(crate) fn suspended_stanzas(&self) -> impl Iterator<Item = &Stanza> {
+        self.suspended.iter().map(|suspended| &suspended.stanza.0)
+    }
+
     /// Runs the scripts of this account or room.
     pub(crate) fn run(
         &mut self,

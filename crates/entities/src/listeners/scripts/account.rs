@@ -66,6 +66,7 @@ impl AccountListener for AccountScripts {
     #[inline]
     fn on_fact(account: &mut AccountScriptsView<'_>, fact: AccountFact<'_>) {
         match fact {
+            AccountFact::Removing { .. } => account.refuse_waiting_logins(),
             _ if account.hosts().scripts.is_empty() => {}
             // Otherwise a script that responds to each message would respond to its own.
             AccountFact::EventEmitted(change)
@@ -223,6 +224,11 @@ impl<'a> AccountScriptsView<'a> {
         self.hosts().has_hook(hook, self.jid().domain())
     }
 
+    /// False for a host, which has no account but runs hooks.
+    fn is_removed_account(&self) -> bool {
+        !self.status().exists && self.jid().local().is_some()
+    }
+
     fn runner_and_writer(&mut self) -> (&mut ScriptRunner, ScriptWriter<'_, 'a>) {
         let now = self.now;
         let (state, _, out) = self.split();
@@ -233,7 +239,7 @@ impl<'a> AccountScriptsView<'a> {
         let hosts = Arc::clone(self.hosts());
         let jid = self.jid().clone();
         // The next person with this name must inherit nothing.
-        let exists = self.status().exists || jid.local().is_none();
+        let exists = !self.is_removed_account();
         let (runner, writer) = self.runner_and_writer();
         let mut decision = runner.run(&hosts, &jid, invocation, writer);
         if exists {
@@ -292,6 +298,9 @@ impl<'a> AccountScriptsView<'a> {
                     json!({ "account": account, "name": name, "address": address, "is_invited": is_invited }),
                 )
             }
+            Some(ScriptHookRequest::LoginCheck(_)) if self.is_removed_account() => {
+                return Err(StanzaCondition::NotAuthorized.into());
+            }
             Some(ScriptHookRequest::LoginCheck(LoginCheck { account, address, mechanism })) => {
                 let is_guest = BareJid::parse(&account).is_ok_and(|jid| is_guest(&jid));
                 let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
@@ -329,6 +338,16 @@ impl<'a> AccountScriptsView<'a> {
                 self.respond_later(&request, result);
             }
             None => {}
+        }
+    }
+
+    /// Responds to the logins that wait for a web service, before the account's removal discards them.
+    fn refuse_waiting_logins(&mut self) {
+        let Some(scripts) = self.existing_state() else { return };
+        let waiting = scripts.runner.suspended_stanzas();
+        let logins: Vec<Stanza> = waiting.filter(|stanza| LoginCheck::is_in(stanza)).cloned().collect();
+        for login in logins {
+            self.resume_request(Some(login));
         }
     }
 

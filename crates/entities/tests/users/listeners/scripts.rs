@@ -2,12 +2,14 @@
 
 use crate::scenario::{Hook, Scenario, key};
 use serde_json::{Value, json};
-use stentor_engine::{EntityEvent, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, EntityEvent, FormatLevel, RequestId};
 use stentor_entities::admin_tasks::AdminCommand;
 use stentor_entities::admin_tasks::trace::{TraceCommand, TraceView, merge};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::scripts::LoginCheck;
 use stentor_entities::scripts::{HookCall, ScriptHook, WebRequest};
 use stentor_entities::{FederationConfig, HostRules};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Stanza, StanzaCondition};
 
 const ALICE: &str = "alice@a.example/x";
 const BOB: &str = "bob@b.example/x";
@@ -138,6 +140,26 @@ fn author_who_is_blocked_while_a_script_waits_does_not_get_through() {
     scenario.sends(ALICE, &format!("<iq type='set' id='b'>{block}</iq>"));
     assert_eq!(scenario.service_responds(), 1);
     scenario.assert_received(ALICE, &["<iq …type='result'…"]);
+}
+
+#[test]
+fn login_that_waits_for_a_service_is_refused_when_the_account_is_removed() {
+    let mut scenario = with_script(ScriptHook::Login, calls_service);
+    let account = "alice@a.example";
+    let login = LoginCheck {
+        account: account.to_owned(),
+        address: "192.0.2.1".to_owned(),
+        mechanism: "PLAIN".to_owned(),
+    };
+    scenario.take_replies();
+    scenario.dispatch(key(account), EntityEvent::Command(RequestId(1), EntityCommand::Request(login.to_iq())));
+    assert!(scenario.take_replies().is_empty());
+    scenario.dispatch(key(account), EntityEvent::Command(RequestId(2), EntityCommand::RemoveAccount));
+    let replies = scenario.take_replies();
+    let [CommandReply::Response(response), CommandReply::Done] = replies.as_slice() else {
+        panic!("{replies:?}");
+    };
+    assert_eq!(response.error().unwrap().condition, StanzaCondition::NotAuthorized);
 }
 
 #[test]
