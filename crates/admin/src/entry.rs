@@ -67,7 +67,7 @@ impl OperationEntry {
     /// # Errors
     /// A field is unknown, missing or invalid.
     pub fn check_input(&self, input: Value) -> OperationResult<()> {
-        (self.parse)(input).map(drop)
+        (self.parse)(input)?.erased_validate()
     }
 
     /// The first paragraph of its help.
@@ -113,6 +113,8 @@ pub(crate) type OperationFuture<'a> =
 pub(crate) trait ErasedOperation: Send {
     fn erased_target(&self) -> OperationTarget;
 
+    fn erased_validate(&self) -> OperationResult<()>;
+
     fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a>;
 }
 
@@ -121,8 +123,13 @@ impl<O: Operation> ErasedOperation for O {
         self.target()
     }
 
+    fn erased_validate(&self) -> OperationResult<()> {
+        self.validate()
+    }
+
     fn start<'a>(self: Box<Self>, context: &'a AdminContext, caller: &'a Caller) -> OperationFuture<'a> {
         Box::pin(async move {
+            self.validate()?;
             let output = self.run(context, caller).await?;
             let audited =
                 AuditedOutput { created: O::created_name(&output), detail: O::audit_detail(&output) };

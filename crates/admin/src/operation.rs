@@ -28,6 +28,14 @@ pub trait Operation: clap::Args + Serialize + DeserializeOwned + JsonSchema + Se
     /// audit log keeps of the input.
     fn target(&self) -> OperationTarget;
 
+    /// Checks the input as far as that needs no server. It is called before [`Self::run`], and by `stentor script try`.
+    ///
+    /// # Errors
+    /// No server would accept the input.
+    fn validate(&self) -> OperationResult<()> {
+        Ok(())
+    }
+
     /// Executes it in the server. The caller's rights are already checked. The future is dropped at the timeout.
     fn run(
         self,

@@ -124,6 +124,11 @@ impl<const IS_DEFAULT: bool> RoomValues<IS_DEFAULT> {
         SETTINGS.iter().copied().skip(if IS_DEFAULT { SETTINGS_WITHOUT_DEFAULT } else { 0 })
     }
 
+    /// The names of all settings.
+    pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+        Self::known_settings().map(|(name, ..)| name)
+    }
+
     /// The settings that have these texts.
     pub(crate) fn from_texts(texts: &BTreeMap<String, String>) -> Self {
         let value = |(name, _, kind): (&str, _, RoomSettingKind)| {

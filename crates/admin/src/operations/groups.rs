@@ -137,13 +137,17 @@ impl Operation for Add {
         target(&self.group, &self.members)
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
+    fn validate(&self) -> OperationResult<()> {
         if self.name.is_some() && self.members.len() != 1 {
             return Err(ControlError::bad_request("a name can only be given for one account"));
         }
         if let Some(name) = &self.name {
             check_name(name)?;
         }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
         let mut people = people(context, &self.group, &self.members).await?;
         for person in &mut people {
             person.name.clone_from(&self.name);
@@ -229,23 +233,25 @@ impl Operation for Change {
         target(&self.group, &[])
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let has_room = match (self.room, self.no_room) {
-            (true, true) => {
-                return Err(ControlError::bad_request(
-                    "the options to attach and to detach the room cannot be combined; choose one",
-                ));
-            }
-            (false, false) if self.name.is_none() => {
-                return Err(ControlError::bad_request(
-                    "nothing to change: specify a new name, or attach or detach the room",
-                ));
-            }
-            (room, no_room) => (room || no_room).then_some(room),
-        };
+    fn validate(&self) -> OperationResult<()> {
+        if self.room && self.no_room {
+            return Err(ControlError::bad_request(
+                "the options to attach and to detach the room cannot be combined; choose one",
+            ));
+        }
+        if !self.room && !self.no_room && self.name.is_none() {
+            return Err(ControlError::bad_request(
+                "nothing to change: specify a new name, or attach or detach the room",
+            ));
+        }
         if let Some(name) = &self.name {
             check_name(name)?;
         }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        let has_room = (self.room || self.no_room).then_some(self.room);
         if self.room {
             context.require_served(self.group.domain())?;
             context.check_room_available(&self.group).await?;

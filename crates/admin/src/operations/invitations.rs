@@ -78,12 +78,16 @@ impl Operation for Invite {
             .fold(target, |target, contact| target.with_domain(contact.domain()).with_subject(contact))
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationDetails> {
+    fn validate(&self) -> OperationResult<()> {
         if !(1..=DAYS_MAX).contains(&self.days) {
             return Err(ControlError::bad_request(format!(
                 "an invitation must be valid for 1 to {DAYS_MAX} days"
             )));
         }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationDetails> {
         let InvitationHost { host, is_open, refuses_lookalikes, url } =
             self.invitation_host(context, caller)?;
         if let Some(contact) = &self.contact {

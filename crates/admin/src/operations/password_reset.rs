@@ -55,13 +55,17 @@ impl Operation for Reset {
         OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ResetLink> {
-        let Self { jid, hours } = self;
-        if !(1..=HOURS_MAX).contains(&hours) {
+    fn validate(&self) -> OperationResult<()> {
+        if !(1..=HOURS_MAX).contains(&self.hours) {
             return Err(ControlError::bad_request(format!(
                 "the link must be valid for 1 to {HOURS_MAX} hours"
             )));
         }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ResetLink> {
+        let Self { jid, hours } = self;
         context.require_served(jid.domain())?;
         context.require_no_provider(jid.domain())?;
         let web = &context.config().web;

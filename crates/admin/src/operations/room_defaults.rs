@@ -120,6 +120,12 @@ impl Operation for Set {
         OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str)).detail(names.join(", "))
     }
 
+    fn validate(&self) -> OperationResult<()> {
+        let given = changes(&self.settings, &self.values).into_iter();
+        let given: BTreeMap<String, String> = given.map(|change| (change.name, change.value)).collect();
+        room_defaults(&given).map(drop).map_err(ControlError::refused)
+    }
+
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<RoomDefaults> {
         let host = host(context, caller, self.host.as_ref())?;
         context.require_open(&host)?;

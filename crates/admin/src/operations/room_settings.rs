@@ -14,6 +14,8 @@ use crate::{AdminContext, ControlError};
 
 /// The prefixes of settings in a room's form.
 const PREFIXES: [&str; 3] = ["muc#roomconfig_", "muc#", stentor_entities::OWN_ROOM_FIELDS];
+/// The settings that list people. They have no typed key.
+const AFFILIATION_SETTINGS: [&str; 2] = ["roomadmins", "roomowners"];
 
 /// A new value for a setting: `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +52,20 @@ pub(super) fn changes<const IS_DEFAULT: bool>(
     let is_not_named =
         |assignment: &SettingAssignment| texts.iter().all(|other| other.name != assignment.name);
     typed.filter(is_not_named).chain(texts.iter().cloned()).collect()
+}
+
+/// Checks that rooms have settings with these names.
+pub(super) fn check_setting_names(assignments: &[SettingAssignment]) -> Result<(), ControlError> {
+    let known: BTreeSet<&str> = RoomValues::<false>::names().chain(AFFILIATION_SETTINGS).collect();
+    match assignments.iter().find(|assignment| !known.contains(assignment.name.as_str())) {
+        Some(assignment) => Err(unknown_setting(&assignment.name, known.into_iter())),
+        None => Ok(()),
+    }
+}
+
+fn unknown_setting<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ControlError {
+    let names: Vec<&str> = known.collect();
+    ControlError::refused(format!("a room has no setting {name}; valid settings: {}", names.join(", ")))
 }
 
 /// A field of a room's form.
@@ -99,9 +115,7 @@ pub(super) async fn configuration(
     let mut fields = Vec::new();
     for SettingAssignment { name, value } in changes {
         let Some(setting) = known.get(name) else {
-            let names: Vec<&str> = known.keys().map(String::as_str).collect();
-            let message = format!("a room has no setting {name}; valid settings: {}", names.join(", "));
-            return Err(ControlError::refused(message));
+            return Err(unknown_setting(name, known.keys().map(String::as_str)));
         };
         let values = match setting.is_multi_valued {
             true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),

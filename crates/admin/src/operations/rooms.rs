@@ -14,7 +14,7 @@ use stentor_engine::{EntityKey, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
-use super::room_settings::{SettingAssignment, changes, configuration, settings};
+use super::room_settings::{SettingAssignment, changes, check_setting_names, configuration, settings};
 use super::{domains, server};
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, AccountOrDomainJid, DomainInput, RoomJid, RoomValues};
@@ -351,13 +351,17 @@ impl Operation for Affiliate {
         OperationTarget::room(&self.room).with_audited_account(&self.person).detail(self.affiliation.clone())
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+    fn validate(&self) -> OperationResult<()> {
         if !AFFILIATIONS.contains(&self.affiliation.as_str()) {
             return Err(ControlError::bad_request(format!(
                 "the affiliation must be one of: {}",
                 AFFILIATIONS.join(", ")
             )));
         }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let item = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
         let query = item.attr("jid", self.person.as_str()).attr("affiliation", self.affiliation).build();
         change(context, self.room, query).await
@@ -395,6 +399,10 @@ impl Operation for Config {
         let names: Vec<_> =
             changes(&self.settings, &self.values).into_iter().map(|change| change.name).collect();
         OperationTarget::room(&self.room).detail(names.join(", "))
+    }
+
+    fn validate(&self) -> OperationResult<()> {
+        check_setting_names(&self.settings)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {

@@ -6,7 +6,7 @@ mod web_requests;
 
 use std::fs;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use stentor_entities::webhooks::QUEUE_COUNT;
 use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::TestClient;
@@ -214,6 +214,27 @@ fn check_and_script_try_report_mistakes() {
         assert!(!output.status.success(), "{arguments:?}");
         assert_contains(&String::from_utf8_lossy(&output.stderr), expected);
     }
+    uninstall(&server);
+}
+
+#[test]
+fn script_try_refuses_values_that_no_server_accepts() {
+    let server = start();
+    write(&server, "function event(it) call(it.operation, it.input) end", "role = 'administer'");
+    let room = "ball@rooms.example.org";
+    for (operation, input, expected) in [
+        ("room.affiliate", json!({ "room": room, "person": ROMEO, "affiliation": "pupil" }), "must be one of"),
+        ("room.config", json!({ "room": room, "settings": ["membersonli=1"] }), "has no setting membersonli"),
+        ("room.set-defaults", json!({ "settings": ["membersonly=maybe"] }), "membersonly=maybe: "),
+    ] {
+        let with = json!({ "operation": operation, "input": input }).to_string();
+        let output = server.command(&["script", "try", "rule", "event", "--with", &with]);
+        assert!(!output.status.success(), "{operation}");
+        assert_contains(&String::from_utf8_lossy(&output.stderr), expected);
+    }
+    let input = json!({ "room": room, "settings": ["membersonly=1", format!("roomadmins={ROMEO}")] });
+    let with = json!({ "operation": "room.config", "input": input }).to_string();
+    assert!(server.command(&["script", "try", "rule", "event", "--with", &with]).status.success());
     uninstall(&server);
 }
 
