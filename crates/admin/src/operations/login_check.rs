@@ -6,6 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_auth::{CredentialLookup, Iterations, PasswordCheck, PasswordForms, ProviderLogin};
+use stentor_entities::scripts::ScriptHook;
 use stentor_logins::{
     LoginProvider, LoginTrace, ProviderIdentity, ProviderLoginError, ProviderUnavailableError,
     ProviderUserStatus,
@@ -81,6 +82,9 @@ impl Operation for Check {
             },
             None => check_local_credentials(context, &jid, secret, &mut login_trace).await?,
         };
+        if result.is_ok() {
+            record_login_hooks(context, &jid, &mut login_trace);
+        }
         let is_outage = matches!(result, Err(ProviderLoginError::Unavailable(_)));
         Ok(LoginReport {
             steps: login_trace.take(),
@@ -116,6 +120,19 @@ type LoginStepResult = Result<(), ProviderLoginError>;
 
 fn denied(reason: &str) -> OperationResult<LoginStepResult> {
     Ok(Err(ProviderLoginError::Denied(reason.to_owned())))
+}
+
+/// Names the scripts that can still refuse the login. They are not run, because a hook needs the client's network
+/// address, and can count attempts or call a web service.
+fn record_login_hooks(context: &AdminContext, jid: &BareJid, login_trace: &mut LoginTrace) {
+    let hosts = context.hosts();
+    for script in hosts.scripts_for(ScriptHook::Login, jid.domain()) {
+        let name = &script.name;
+        login_trace.record(format_args!(
+            "the script {name} is not run here, and can still refuse the login; test it with `stentor script try \
+             {name} login`"
+        ));
+    }
 }
 
 async fn verify_with_provider(

@@ -239,6 +239,16 @@ fn script_try_refuses_values_that_no_server_accepts() {
 }
 
 #[test]
+fn check_login_names_the_scripts_that_can_refuse() {
+    let server = start();
+    let command = format!("check login {JULIET}");
+    install(&server, "function login() return refuse('Pay first.') end", "");
+    assert_contains(&run(&server, &command).unwrap(), "the script rule is not run here");
+    uninstall(&server);
+    assert!(!run(&server, &command).unwrap().contains("script"));
+}
+
+#[test]
 fn expired_values_make_room_for_new_ones() {
     let server = start();
     let text = "function sent(m) for n = 1, 60 do set(`{m.id} {n}`, string.rep('x', 10000), 0) end end";
