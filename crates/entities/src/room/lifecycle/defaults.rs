@@ -37,6 +37,9 @@ pub(crate) fn apply_changes(
 ) -> Result<RoomConfig, String> {
     let mut known = config.fields();
     known.retain(|field| !excluded.contains(&short_name(field.name)));
+    // The password comes first, because it turns the protection on, and `passwordprotectedroom` needs and overrides it.
+    let mut changes: Vec<_> = changes.iter().collect();
+    changes.sort_by_key(|(name, _)| name.as_str() != "roomsecret");
     for (name, value) in changes {
         let Some(field) = known.iter().find(|field| short_name(field.name) == name) else {
             let names: Vec<&str> = known.iter().map(|field| short_name(field.name)).collect();
@@ -68,5 +71,22 @@ impl Room {
             effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
             RoomConfig::default()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_and_its_flag_can_be_set_together() {
+        for (flag, is_protected) in [("1", true), ("0", false)] {
+            let changes = BTreeMap::from([
+                ("passwordprotectedroom".to_owned(), flag.to_owned()),
+                ("roomsecret".to_owned(), "x".to_owned()),
+            ]);
+            let config = apply_changes(RoomConfig::default(), &changes, &[]).unwrap();
+            assert_eq!(config.password().is_some(), is_protected);
+        }
     }
 }
