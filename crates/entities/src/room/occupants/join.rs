@@ -393,8 +393,7 @@ impl Room {
 
     /// True if the room has no place for a person with this affiliation. A further client of an occupant needs none.
     pub(super) fn is_full_for(&self, affiliation: RoomAffiliation, address: &FullJid) -> bool {
-        let reserve =
-            if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+        let reserve = if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
         self.occupants.len() >= self.config.occupants_max() + reserve
             && self.occupants.get(address.resource()).is_none()
     }

@@ -152,7 +152,8 @@ fn login_that_waits_for_a_service_is_refused_when_the_account_is_removed() {
         mechanism: "PLAIN".to_owned(),
     };
     scenario.take_replies();
-    scenario.dispatch(key(account), EntityEvent::Command(RequestId(1), EntityCommand::Request(login.to_iq())));
+    scenario
+        .dispatch(key(account), EntityEvent::Command(RequestId(1), EntityCommand::Request(login.to_iq())));
     assert!(scenario.take_replies().is_empty());
     scenario.dispatch(key(account), EntityEvent::Command(RequestId(2), EntityCommand::RemoveAccount));
     let replies = scenario.take_replies();

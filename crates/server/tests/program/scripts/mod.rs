@@ -223,7 +223,11 @@ fn script_try_refuses_values_that_no_server_accepts() {
     write(&server, "function event(it) call(it.operation, it.input) end", "role = 'administer'");
     let room = "ball@rooms.example.org";
     for (operation, input, expected) in [
-        ("room.affiliate", json!({ "room": room, "person": ROMEO, "affiliation": "pupil" }), "must be one of"),
+        (
+            "room.affiliate",
+            json!({ "room": room, "person": ROMEO, "affiliation": "pupil" }),
+            "must be one of",
+        ),
         ("room.config", json!({ "room": room, "settings": ["membersonli=1"] }), "has no setting membersonli"),
         ("room.set-defaults", json!({ "settings": ["membersonly=maybe"] }), "membersonly=maybe: "),
     ] {
