@@ -70,6 +70,13 @@ impl SubmittedForm {
     }
 }
 
+/// True if a request cancels an ad-hoc command (XEP-0050), by its action or by its form. A cancelled form may still
+/// have its fields.
+pub(crate) fn cancels_command(command: ElementRef<'_>) -> bool {
+    command.attribute("action") == Some("cancel")
+        || SubmittedForm::find_in(command).is_some_and(|form| form.is_cancelled())
+}
+
 /// A boolean field's value: `true` and `1`, `false` and `0` (3.3).
 pub fn parse_bool(value: &str) -> Option<bool> {
     match value.trim() {

@@ -83,16 +83,14 @@ impl NodeService {
         if payload.attribute("node") != Some(GET_PENDING) {
             return Err(StanzaCondition::ItemNotFound.into());
         }
-        let form = SubmittedForm::find_in(payload.root());
-        let is_cancelled = form.as_ref().is_some_and(SubmittedForm::is_cancelled);
-        if is_cancelled || payload.attribute("action") == Some("cancel") {
+        if forms::cancels_command(payload.root()) {
             return Ok(IqResponse::Payload(command_stage(
                 &self.hosts.command_session_id(Some(payload)),
                 "canceled",
                 &[],
             )));
         }
-        let Some(form) = form else { return self.look_up(stanza, payload, effects) };
+        let Some(form) = SubmittedForm::find_in(payload.root()) else { return self.look_up(stanza, payload, effects) };
         let node = form.value("pubsub#node").ok_or(StanzaCondition::BadRequest)?;
         let node = address::node_address(&self.service, node).ok_or(StanzaCondition::ItemNotFound)?;
         effects.send(EntityKey::Node(node), EntityEvent::Relay(stanza.clone()));

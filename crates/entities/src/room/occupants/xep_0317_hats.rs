@@ -234,7 +234,7 @@ impl Room {
             return Err(StanzaCondition::Forbidden.into());
         }
         let form = SubmittedForm::find_in(payload.root());
-        let is_cancelled = payload.attribute("action") == Some("cancel");
+        let is_cancelled = forms::cancels_command(payload.root());
         let (status, content) = match form {
             _ if is_cancelled => ("canceled", None),
             _ if wanted.is_empty() => ("completed", Some(self.hats.table(*name == "list-assigned"))),

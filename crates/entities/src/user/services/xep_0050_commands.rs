@@ -5,6 +5,7 @@
 //! cannot go back to an earlier stage. All texts are in English, whatever language the client asks for.
 
 use super::xep_0133_administration as administration;
+use crate::stanza::xep_0004_forms as forms;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqHandler, IqRequest, require_get};
 use crate::user::{User, account};
@@ -87,9 +88,11 @@ fn run(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> Handl
     }
     let command =
         COMMANDS.iter().find(|command| command.node == node).ok_or(StanzaCondition::ItemNotFound)?;
+    if forms::cancels_command(request.payload.root()) {
+        return Ok(HandlerResponse::Payload(response_builder(user, request, "canceled").build()));
+    }
     match request.payload.attribute("action") {
         None | Some("execute" | "next" | "complete") => (command.run)(user, request, effects),
-        Some("cancel") => Ok(HandlerResponse::Payload(response_builder(user, request, "canceled").build())),
         Some("prev") => Err(command_error("bad-action")),
         Some(_) => Err(command_error("malformed-action")),
     }

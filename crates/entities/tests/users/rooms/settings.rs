@@ -220,6 +220,8 @@ fn hats_are_given_by_admins() {
         assert_eq!(got.contains("<value>bob@b.example</value>"), name == "list-assigned");
     }
     let (client, request) = command(A, "destroy", &hat[1..2]);
+    scenario.sends(&client, &request.replace("'submit'", "'cancel'"));
+    scenario.assert_received(A, &["<iq …status='canceled'…"]);
     scenario.clear();
     scenario.sends(&client, &request);
     let got = scenario.take(C).concat();

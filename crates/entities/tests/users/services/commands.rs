@@ -112,6 +112,8 @@ fn person_removes_a_device() {
     let remove = "node='urn:stentor:devices#remove' sessionid='s'";
     let got = runs(&mut scenario, remove, &form("nobody"));
     assert!(got.contains("<bad-payload "), "{got}");
+    let got = runs(&mut scenario, remove, &form("phone").replace("'submit'", "'cancel'"));
+    assert!(got.contains("status='canceled'"), "{got}");
     let got = runs(&mut scenario, remove, &form("phone"));
     assert!(got.contains("status='completed'") && got.contains("<note type='info'>"), "{got}");
     assert!(scenario.take(OTHER).contains(&"end: not-authorized".to_owned()));
