@@ -66,9 +66,13 @@ pub(super) fn opaque_string(text: &str) -> Option<String> {
     })
 }
 
-/// The form in which nicknames are compared (RFC 8266 2.4). `None` if the text keeps changing.
+/// The form in which nicknames are compared (RFC 8266 2.4). `None` if the text keeps changing. It leaves out the
+/// invisible characters that the profile disallows, because RFC 6122 admits some of them to an address.
 pub(super) fn nickname_comparison_key(nick: &str) -> Option<String> {
+    let is_invisible =
+        |c: char| CodePointSetData::new::<DefaultIgnorableCodePoint>().contains(c) && !context::has_rule(c);
     until_stable(nick, |text| {
+        let text = text.replace(is_invisible, "");
         let is_space = |c: char| category(c) == Category::SpaceSeparator;
         let words: Vec<&str> = text.split(is_space).filter(|word| !word.is_empty()).collect();
         let lower: String = words.join(" ").chars().flat_map(char::to_lowercase).collect();

@@ -77,7 +77,8 @@ pub fn prepare_resourcepart(resource: &str) -> Result<Cow<'_, str>, JidError> {
 }
 
 /// The form in which the nicknames of a room are compared (RFC 8266 2.4). Nicknames with the same form differ only in
-/// upper and lower case, in the width of letters, or in spaces. So people would confuse them.
+/// upper and lower case, in the width of letters, in spaces, or in invisible characters. So people would confuse them.
+/// The form of a nickname without visible characters is empty.
 pub fn nickname_comparison_key(nick: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| byte.is_ascii_graphic() && !byte.is_ascii_uppercase();
     if nick.bytes().all(is_plain) {

@@ -190,6 +190,8 @@ fn nicknames_are_compared() {
         ("ZOE\u{308}", "zo\u{eb}"),
         ("Bob \u{1fad6}", "bob \u{1fad6}"),
         ("\u{a0}", ""),
+        ("A\u{115f}n\u{1160}n \u{3164}\u{ffa0}", "ann"),
+        ("\u{3164}", ""),
     ] {
         assert_eq!(nickname_comparison_key(given), expected, "{given:?}");
         assert_eq!(nickname_comparison_key(expected), expected, "{expected:?}");

@@ -16,7 +16,7 @@ use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
-    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns,
+    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, nickname_comparison_key, ns,
 };
 
 /// Bytes of one client's presence, which every occupant gets.
@@ -401,8 +401,8 @@ impl Room {
     /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.
     fn check_nick(&self, user: &BareJid, address: &FullJid) -> Result<(), StanzaError> {
         let nick = address.resource();
-        if nick.chars().all(char::is_whitespace) {
-            // 17.1: a nickname of spaces would be invisible.
+        if nickname_comparison_key(nick).is_empty() {
+            // 17.1: the nickname would be invisible.
             Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
         } else if self.is_nick_taken(nick, user) {
             Err(StanzaCondition::Conflict.into())

@@ -308,13 +308,16 @@ impl OccupantTable {
             .map(Box::as_ref)
     }
 
-    /// True if somebody else has this nickname, or one that looks like it (RFC 8266).
-    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+    /// The occupants who have this nickname, or one that looks like it (RFC 8266).
+    pub(crate) fn with_similar_nick(&self, nick: &str) -> impl Iterator<Item = &Occupant> + use<'_> {
         let compared = nickname_comparison_key(nick);
         let by_normalized_nick = self.by_normalized_nick.get(&*compared).into_iter().flatten();
-        let mut alike =
-            by_normalized_nick.map(AsRef::as_ref).chain([&*compared]).filter_map(|nick| self.get(nick));
-        alike.any(|occupant| occupant.bare_jid() != *user)
+        by_normalized_nick.filter_map(move |nick| self.get(nick)).chain(self.get(&compared))
+    }
+
+    /// True if somebody else has this nickname, or one that looks like it.
+    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        self.with_similar_nick(nick).any(|occupant| occupant.bare_jid() != *user)
     }
 
     /// The occupant to whom a client belongs.

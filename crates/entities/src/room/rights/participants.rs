@@ -50,10 +50,13 @@ impl Room {
         occupant.map(Participant::from).or_else(|| self.subscriber(&sender.to_bare()))
     }
 
-    /// The participant with this nickname.
+    /// The participant with this nickname, or else with one that looks like it (RFC 8266).
     pub(crate) fn participant_by_nick(&self, nick: &str) -> Option<Participant> {
-        let occupant = self.occupants.get(nick);
-        occupant.map(Participant::from).or_else(|| self.subscriber(self.subscribers().find_by_nick(nick)?))
+        if let Some(occupant) = self.occupants.get(nick) {
+            return Some(occupant.into());
+        }
+        let similar = self.occupants.with_similar_nick(nick).next();
+        similar.map(Participant::from).or_else(|| self.subscriber(self.subscribers().find_by_nick(nick)?))
     }
 
     /// A person under each of their nicknames, beginning with those in the room.

@@ -12,7 +12,7 @@ use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::Effects;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, StanzaCondition, ns};
+use stentor_xmpp::{IqType, StanzaCondition, nickname_comparison_key, ns};
 
 /// The field with the nickname.
 const NICK: &str = "muc#register_roomnick";
@@ -70,7 +70,7 @@ impl Room {
     /// A nickname as an occupant's address has it. `None` if nobody could enter with it (17.1).
     pub(crate) fn prepare_nick(&self, nick: &str) -> Option<String> {
         let address = self.jid.with_resource(nick).ok()?;
-        let is_blank = address.resource().chars().all(char::is_whitespace);
+        let is_blank = nickname_comparison_key(address.resource()).is_empty();
         (!is_blank).then(|| address.resource().to_owned())
     }
 

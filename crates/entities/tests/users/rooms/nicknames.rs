@@ -1,6 +1,6 @@
 //! Nicknames are prepared like addresses. A client learns if that changes its nickname (XEP-0045 7.2.2, 7.6).
 
-use super::{A, B, C, R, administers, join, refused, room};
+use super::{A, B, C, R, administers, done, join, refused, room};
 use crate::Scenario;
 use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, ns};
@@ -46,4 +46,25 @@ fn admin_reserves_a_prepared_nickname_for_one_person() {
     scenario.clear();
     scenario.sends(C, &join("Bob \u{2764}\u{FE0F}"));
     scenario.assert_received(C, &["<presence …type='error'…<conflict …"]);
+}
+
+#[test]
+fn invisible_characters_make_no_new_nickname() {
+    let mut scenario = room(&[], &[]);
+    scenario.sends(B, &join("ann\u{3164}"));
+    scenario.assert_received(B, &["<presence …type='error'…<conflict …"]);
+    scenario.sends(B, &join("\u{3164}"));
+    scenario.assert_received(B, &["<presence …type='error'…<not-acceptable …"]);
+}
+
+#[test]
+fn occupant_is_found_by_a_similar_nickname() {
+    let mut scenario = room(&[], &[(B, "Bob")]);
+    for nick in ["bob", "BOB"] {
+        scenario.sends(A, &format!("<message type='chat' to='{R}/{nick}'><body>psst</body></message>"));
+        scenario.assert_received(B, &["<message …<body>psst</body>…"]);
+    }
+    scenario.clear();
+    administers(&mut scenario, A, "set", "<item nick='bob' role='none'/>");
+    scenario.assert_received(A, &[&done(A), "<presence …/Bob'…code='307'…"]);
 }
