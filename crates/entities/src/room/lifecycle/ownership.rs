@@ -90,7 +90,7 @@ impl Room {
         for (var, _, affiliation, _) in AFFILIATION_FIELDS.iter().rev() {
             let Some(values) = form.values(var) else { continue };
             for value in values.iter().filter(|value| !value.trim().is_empty()) {
-                let user = Jid::parse(value.trim()).map_err(|_| StanzaCondition::JidMalformed)?.to_bare();
+                let user = self.resolve_address(value.trim())?;
                 if named.contains(&user) {
                     continue;
                 }

@@ -119,7 +119,7 @@ impl RoomHats {
     }
 
     /// Carries out a command that changes hats. Returns the people whose hats have changed.
-    fn apply_command(&mut self, name: &str, form: &SubmittedForm) -> Result<BTreeSet<String>, StanzaError> {
+    fn apply_command(&mut self, room: &Room, name: &str, form: &SubmittedForm) -> Result<BTreeSet<String>, StanzaError> {
         let text = |field| {
             let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
             if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
@@ -131,7 +131,7 @@ impl RoomHats {
         let uri = text(URI)?.ok_or(StanzaCondition::BadRequest)?;
         let user = || {
             let jid = form.value(JID).ok_or(StanzaCondition::BadRequest)?;
-            Jid::parse(jid.trim()).map(|jid| jid.bare().to_owned()).map_err(|_| StanzaCondition::JidMalformed)
+            room.resolve_address(jid.trim()).map(|user| user.as_str().to_owned())
         };
         if name != "create" && !self.hats.contains_key(uri) {
             return Err(StanzaCondition::ItemNotFound.into());
@@ -241,7 +241,7 @@ impl Room {
             None => ("executing", Some(self.hats.form(wanted))),
             Some(form) => {
                 let mut hats = self.hats.clone();
-                let changed = hats.apply_command(name, &form)?;
+                let changed = hats.apply_command(self, name, &form)?;
                 let users = changed.iter().filter_map(|user| BareJid::parse(user).ok());
                 let users: Vec<_> = users.map(|user| (self.has_data_about(&user), user)).collect();
                 self.hats = hats;

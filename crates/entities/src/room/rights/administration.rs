@@ -245,7 +245,7 @@ impl Room {
                 let affiliation =
                     RoomAffiliation::from_name(affiliation).ok_or(StanzaCondition::BadRequest)?;
                 let user = match (item.attribute("jid"), nick) {
-                    (Some(jid), _) => Jid::parse(jid).map_err(|_| StanzaCondition::JidMalformed)?.to_bare(),
+                    (Some(jid), _) => self.resolve_address(jid)?,
                     // 17.4 requires an address here, but some clients send a nickname.
                     (None, Some(nick)) => {
                         self.participant_by_nick(nick).ok_or(StanzaCondition::ItemNotFound)?.user

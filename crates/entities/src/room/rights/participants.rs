@@ -3,7 +3,7 @@
 use super::privileges::{OccupantPrivileges, OccupantRole, RoomAffiliation};
 use crate::room::Room;
 use crate::room::occupants::{Occupant, OccupantId};
-use stentor_xmpp::{BareJid, FullJid, Jid};
+use stentor_xmpp::{BareJid, FullJid, Jid, StanzaCondition};
 
 /// An occupant or a subscriber, under one nickname.
 #[derive(Clone, Debug)]
@@ -57,6 +57,19 @@ impl Room {
         }
         let similar = self.occupants.with_similar_nick(nick).next();
         similar.map(Participant::from).or_else(|| self.subscriber(self.subscribers().find_by_nick(nick)?))
+    }
+
+    /// The person or domain that an admin names by an address. An address in the room stands for the participant
+    /// with that nickname.
+    pub(crate) fn resolve_address(&self, address: &str) -> Result<BareJid, StanzaCondition> {
+        let address = Jid::parse(address).map_err(|_| StanzaCondition::JidMalformed)?;
+        match address.resource() {
+            Some(nick) if address.bare() == self.jid.as_str() => {
+                let participant = self.participant_by_nick(nick).ok_or(StanzaCondition::ItemNotFound)?;
+                Ok(participant.user)
+            }
+            _ => Ok(address.to_bare()),
+        }
     }
 
     /// A person under each of their nicknames, beginning with those in the room.

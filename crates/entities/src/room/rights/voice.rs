@@ -172,7 +172,7 @@ impl Room {
     /// nickname, that may belong to somebody else by now, who has not asked.
     fn voice_requester(&self, form: &SubmittedForm) -> Result<BareJid, StanzaCondition> {
         if let Some(jid) = form.value("muc#jid").filter(|jid| !jid.trim().is_empty()) {
-            return Jid::parse(jid.trim()).map(Jid::into_bare).map_err(|_| StanzaCondition::JidMalformed);
+            return self.resolve_address(jid.trim());
         }
         let nick = form.value("muc#roomnick").ok_or(StanzaCondition::BadRequest)?;
         let user = self.participant_by_nick(nick).map(|participant| participant.user);

@@ -68,3 +68,14 @@ fn occupant_is_found_by_a_similar_nickname() {
     administers(&mut scenario, A, "set", "<item nick='bob' role='none'/>");
     scenario.assert_received(A, &[&done(A), "<presence …/Bob'…code='307'…"]);
 }
+
+#[test]
+fn address_in_the_room_stands_for_the_occupant() {
+    let mut scenario = room(&[], &[(B, "bob")]);
+    let ban = |nick: &str| format!("<item affiliation='outcast' jid='{R}/{nick}'/>");
+    administers(&mut scenario, A, "set", &ban("nobody"));
+    scenario.assert_received(A, &[&refused(A, "item-not-found")]);
+    administers(&mut scenario, A, "set", &ban("bob"));
+    let got = scenario.take(B).concat();
+    assert!(got.contains("code='301'"), "{got}");
+}

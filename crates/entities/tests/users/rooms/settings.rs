@@ -195,7 +195,8 @@ fn hats_are_given_by_admins() {
     let (client, request) = command(B, "create", &hat);
     scenario.sends(&client, &request);
     scenario.assert_received(B, &[&refused(B, "forbidden")]);
-    let given = [("jid", "bob@b.example"), ("uri", "urn:example#teacher")];
+    let address = format!("{R}/bob");
+    let given = [("jid", address.as_str()), ("uri", "urn:example#teacher")];
     for (name, fields) in [("create", &hat[..]), ("assign", &given)] {
         let (client, request) = command(A, name, fields);
         scenario.sends(&client, &request);
