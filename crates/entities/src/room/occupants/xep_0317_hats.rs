@@ -54,6 +54,11 @@ struct Hat {
     hue: Option<String>,
 }
 
+/// True if a text is an angle in degrees (XEP-0392).
+fn is_angle(text: &str) -> bool {
+    text.parse::<f64>().is_ok_and(|angle| (0.0..=360.0).contains(&angle))
+}
+
 /// The hats of a room, and the people who have them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RoomHats {
@@ -140,6 +145,10 @@ impl RoomHats {
             "create" => {
                 let title = text(TITLE)?.ok_or(StanzaCondition::BadRequest)?;
                 let hue = text(HUE)?;
+                if hue.is_some_and(|hue| !is_angle(hue)) {
+                    let text = "The colour must be a hue angle: a number from 0 to 360, such as 120 or 327.5.";
+                    return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
+                }
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {
                     return Err(limit::full("hats in a room", HATS_MAX));
                 }

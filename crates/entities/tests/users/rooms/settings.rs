@@ -195,6 +195,11 @@ fn hats_are_given_by_admins() {
     let (client, request) = command(B, "create", &hat);
     scenario.sends(&client, &request);
     scenario.assert_received(B, &[&refused(B, "forbidden")]);
+    for hue in ["#ff0000", "12,5", "400", "-5", "NaN"] {
+        let (client, request) = command(A, "create", &[hat[0], hat[1], ("hue", hue)]);
+        scenario.sends(&client, &request);
+        scenario.assert_received(A, &[&refused(A, "not-acceptable")]);
+    }
     let address = format!("{R}/bob");
     let given = [("jid", address.as_str()), ("uri", "urn:example#teacher")];
     for (name, fields) in [("create", &hat[..]), ("assign", &given)] {
