@@ -30,7 +30,7 @@ impl Room {
             if this.is_nick_taken(nick, &room) {
                 return refused(
                     StanzaCondition::Conflict,
-                    "an occupant of the room already uses this nickname",
+                    "an occupant or subscriber of the room already uses this nickname, or a member has reserved it",
                 );
             }
             if !xep_0334_hints::is_storable(&message) {
