@@ -90,7 +90,9 @@ impl NodeService {
                 &[],
             )));
         }
-        let Some(form) = SubmittedForm::find_in(payload.root()) else { return self.look_up(stanza, payload, effects) };
+        let Some(form) = SubmittedForm::find_in(payload.root()) else {
+            return self.look_up(stanza, payload, effects);
+        };
         let node = form.value("pubsub#node").ok_or(StanzaCondition::BadRequest)?;
         let node = address::node_address(&self.service, node).ok_or(StanzaCondition::ItemNotFound)?;
         effects.send(EntityKey::Node(node), EntityEvent::Relay(stanza.clone()));

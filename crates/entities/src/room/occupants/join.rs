@@ -16,7 +16,8 @@ use crate::{RoomCreators, limit};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{
-    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, nickname_comparison_key, ns,
+    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType,
+    nickname_comparison_key, ns,
 };
 
 /// Bytes of one client's presence, which every occupant gets.

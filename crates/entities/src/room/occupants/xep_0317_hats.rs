@@ -124,7 +124,12 @@ impl RoomHats {
     }
 
     /// Carries out a command that changes hats. Returns the people whose hats have changed.
-    fn apply_command(&mut self, room: &Room, name: &str, form: &SubmittedForm) -> Result<BTreeSet<String>, StanzaError> {
+    fn apply_command(
+        &mut self,
+        room: &Room,
+        name: &str,
+        form: &SubmittedForm,
+    ) -> Result<BTreeSet<String>, StanzaError> {
         let text = |field| {
             let text = form.value(field).map(str::trim).filter(|text| !text.is_empty());
             if text.is_some_and(|text| text.chars().count() > TEXT_MAX) {
@@ -146,7 +151,8 @@ impl RoomHats {
                 let title = text(TITLE)?.ok_or(StanzaCondition::BadRequest)?;
                 let hue = text(HUE)?;
                 if hue.is_some_and(|hue| !is_angle(hue)) {
-                    let text = "The colour must be a hue angle: a number from 0 to 360, such as 120 or 327.5.";
+                    let text =
+                        "The colour must be a hue angle: a number from 0 to 360, such as 120 or 327.5.";
                     return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
                 }
                 if !self.hats.contains_key(uri) && self.hats.len() >= HATS_MAX {

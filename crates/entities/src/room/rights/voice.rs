@@ -11,8 +11,9 @@ use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, par
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, Now, StoredRecord};
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_engine::{Effects, EntityKey, Now, StoredRecord};
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, FullJid, Jid, StanzaCondition, StanzaError, ns};
 
 /// The number of people about whose voice a room remembers a decision.
 const DECISIONS_MAX: usize = 10_000;
@@ -179,20 +180,29 @@ impl Room {
         user.filter(|user| self.voices.requests.contains_key(user)).ok_or(StanzaCondition::ItemNotFound)
     }
 
-    /// Remembers a request, and shows it to all moderators.
+    /// Remembers a request, and shows it to all moderators. It waits for subscribed moderators who are offline. A
+    /// repeated request does not wait, so that a visitor cannot fill their offline storage.
     fn record_voice_request(&mut self, now: Now, visitor: &Participant, effects: &mut Effects) {
         self.voices.requests =
             self.pending_voice_requests().map(|(visitor, at)| (visitor.user, at)).collect();
-        self.voices.requests.insert(visitor.user.clone(), now.monotonic);
-        let request = self.voice_request(visitor);
+        let is_new = self.voices.requests.insert(visitor.user.clone(), now.monotonic).is_none();
+        let form = self.voice_request_form(visitor);
+        let request = self.room_message(&form);
         for client in self.occupants.moderators().flat_map(|moderator| &moderator.clients) {
             self.send_to(&request, &client.jid, effects);
         }
-        for user in self.subscribers().all().keys() {
-            if self.affiliations.effective(user) >= RoomAffiliation::Admin
+        let is_absent_moderator = |user: &&BareJid| {
+            self.affiliations.effective(user) >= RoomAffiliation::Admin
                 && self.occupants.nicks_of(user).is_empty()
-            {
-                self.hosts.send(request.clone().with_to(user), effects);
+        };
+        let moderators: Vec<BareJid> =
+            self.subscribers().all().keys().filter(is_absent_moderator).cloned().collect();
+        for user in moderators {
+            if is_new && self.check_outbox(&user.to_jid()).is_ok() {
+                let notice = self.stored_notice(&user, &form, None);
+                self.delivery.post(now, EntityKey::User(user), notice, effects);
+            } else {
+                self.hosts.send(request.clone().with_to(&user), effects);
             }
         }
     }
@@ -213,12 +223,13 @@ impl Room {
             return;
         }
         for (visitor, _) in self.pending_voice_requests() {
-            self.send_to(&self.voice_request(&visitor), client, effects);
+            let request = self.room_message(&self.voice_request_form(&visitor));
+            self.send_to(&request, client, effects);
         }
     }
 
     /// The form with which a moderator decides about a request (8.6).
-    fn voice_request(&self, visitor: &Participant) -> Stanza {
+    fn voice_request_form(&self, visitor: &Participant) -> Element {
         let addresses = self.addresses_of(visitor);
         let jid = addresses.last().map_or("", Jid::as_str);
         let field = |name, kind, label, value| FormField::new(name, kind, label).with_value(value);
@@ -228,7 +239,7 @@ impl Room {
             field("muc#roomnick", "text-single", "Nickname", visitor.nick()),
             field("muc#request_allow", "boolean", "Grant voice to this person?", "false"),
         ];
-        self.room_message(&forms::write("form", ns::MUC_REQUEST, fields))
+        forms::write("form", ns::MUC_REQUEST, fields)
     }
 
     /// Gives voice to visitors who remain from the time when the room was moderated. Stops once that has cost

@@ -1,5 +1,6 @@
 //! Voice in moderated rooms: requests for it, and the decisions of moderators (XEP-0045 5.1, 7.13, 8.3 to 8.6).
 
+use super::subscribers::request;
 use super::{A, B, C, R, administers, configures, done, join, refused, room, said, says};
 use crate::Scenario;
 
@@ -84,6 +85,24 @@ fn a_request_for_voice_waits_for_a_moderator() {
     scenario.clear();
     requests_voice(&mut scenario, B);
     assert_eq!(count(scenario.take(A)), 1);
+}
+
+#[test]
+fn voice_request_waits_for_a_subscribed_owner_who_is_offline() {
+    let mut scenario = room(MODERATED, &[(B, "bob")]);
+    scenario.sends(A, &request("nick='ann'", &["messages"]));
+    leaves(&mut scenario, A, "ann");
+    scenario.closes(A);
+    requests_voice(&mut scenario, B);
+    scenario.advance_time(61);
+    requests_voice(&mut scenario, B);
+    scenario.clear();
+    scenario.connects(A);
+    scenario.sends(A, "<presence/>");
+    let got = scenario.take(A).concat();
+    assert_eq!(got.matches("muc#request_allow").count(), 1, "{got}");
+    approves(&mut scenario, B, "bob");
+    assert!(speaks(&mut scenario, B));
 }
 
 /// A moderator has given voice without answering the form, and has revoked it later.
