@@ -11,12 +11,19 @@ use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::{protocol, user};
 use stentor_engine::{Effects, ForwardOutcome, Now};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// True if a message sets the subject: it has a subject, but neither a body nor a thread (8.1).
 pub(crate) fn is_subject(stanza: &Stanza) -> bool {
     let has = |name| stanza.has_child(name, ns::CLIENT);
     has("subject") && !has("body") && !has("thread")
+}
+
+/// Removes the elements that only the room may add to a message. With `<retracted/>`, the message would count as a
+/// tombstone, and could never be retracted.
+pub(super) fn strip_room_elements(stanza: &mut Stanza, room: &BareJid) {
+    stanza.remove(|child| child.is("x", ns::MUC_USER) || child.is("retracted", ns::RETRACT));
+    user::strip_own(stanza, room);
 }
 
 impl Room {
@@ -117,6 +124,7 @@ impl Room {
         if !xep_0334_hints::is_storable(&stanza) {
             self.send_to_all(&stanza, effects);
             self.emit_fact(now, RoomFact::TransientSent(&stanza), effects);
+            self.handle_self_retraction(&speaker.user, predecessor, &stanza, effects);
             return Ok(());
         }
         let id = self.delivery.next_id(now.unix);
@@ -131,9 +139,8 @@ impl Room {
     fn reflect(&self, speaker: &Participant, mut stanza: Stanza) -> Stanza {
         stanza.set_from(Some(speaker.address.clone().into()));
         stanza.set_to(None);
-        stanza.remove(|child| child.is("x", ns::MUC_USER));
         xep_0203_delay::strip(&mut stanza, |from| from == self.jid.as_str());
-        user::strip_own(&mut stanza, &self.jid);
+        strip_room_elements(&mut stanza, &self.jid);
         stamp(&mut stanza, &speaker.id);
         stanza
     }

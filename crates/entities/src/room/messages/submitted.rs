@@ -1,12 +1,12 @@
 //! Messages that a backend posts in the room without entering it.
 
+use super::groupchat::strip_room_elements;
 use crate::room::lifecycle::RoomLifecycle;
 use crate::room::occupants::stamp;
 use crate::room::{Room, RoomFact};
 use crate::stanza::xep_0334_hints;
 use crate::submission::StanzaSubmission;
 use crate::transfer::Importer;
-use crate::user;
 use stentor_engine::{CommandReply, Effects, Now};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
 
@@ -36,8 +36,8 @@ impl Room {
             if !xep_0334_hints::is_storable(&message) {
                 return refused(StanzaCondition::NotAllowed, "a processing hint forbids storing the message");
             }
-            message.remove(|child| child.is("x", ns::MUC_USER) || child.is("delay", ns::DELAY));
-            user::strip_own(&mut message, &room);
+            message.remove(|child| child.is("delay", ns::DELAY));
+            strip_room_elements(&mut message, &room);
             stamp(&mut message, &this.occupant_id_key.occupant_id(&room));
             this.record_use(effects);
             let id = this.delivery.next_id(now.unix);

@@ -165,6 +165,22 @@ fn a_retracted_message_leaves_a_tombstone() {
 }
 
 #[test]
+fn further_elements_do_not_prevent_a_retraction() {
+    let retracted = "<retracted xmlns='urn:xmpp:message-retract:1'/>";
+    let no_store = "<no-store xmlns='urn:xmpp:hints'/>";
+    let message = |content: String| format!("<message type='groupchat' to='{R}' id='m'>{content}</message>");
+    for (in_message, in_retraction) in [(retracted, ""), ("", no_store)] {
+        let mut scenario = archiving(&[]);
+        scenario.sends(A, &message(format!("<body>magic</body>{in_message}")));
+        let (id, _) = received(&scenario.take(A)).pop().expect("the message");
+        let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>{in_retraction}");
+        scenario.sends(A, &message(retract));
+        let archived = query_archive(&mut scenario, C, "").expect("the archive");
+        assert_eq!(archived[0], (id, String::new()), "{in_message}{in_retraction}");
+    }
+}
+
+#[test]
 fn each_of_many_retractions_is_done_or_refused() {
     let mut scenario = archiving(&[]);
     scenario.sends(B, &join("bob"));
