@@ -53,9 +53,14 @@ impl BindingStage {
         Self { host, account, pending: PendingBindRequest::Nothing, inline: Some(inline) }
     }
 
+    /// True until the authentication and its inline requests have their response.
+    pub(crate) fn has_inline_requests(&self) -> bool {
+        self.inline.is_some()
+    }
+
     /// True if an inline request must be handled before the client's next input.
     pub(crate) fn is_due(&self) -> bool {
-        self.inline.is_some() && !self.is_waiting()
+        self.has_inline_requests() && !self.is_waiting()
     }
 
     /// Handles the inline requests in the order of XEP-0386 3.2, and responds after the last one.

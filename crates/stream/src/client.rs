@@ -387,6 +387,11 @@ impl ClientStream {
         }
     }
 
+    /// True if the client has authenticated by SASL2 (XEP-0388), has no resource yet, and still waits for `<success/>`.
+    pub fn has_inline_requests(&self) -> bool {
+        matches!(&self.stage, ClientStage::Binding(stage) if stage.has_inline_requests())
+    }
+
     /// The client's address, once it has a resource.
     pub fn jid(&self) -> Option<&FullJid> {
         match &self.stage {

@@ -114,9 +114,7 @@ impl Session {
             ClientStreamAction::Verify(check) => self.verify_password(check, actor),
             ClientStreamAction::CheckWithProvider(login) => self.check_with_provider(*login, actor),
             ClientStreamAction::NeedClient { account, id } => self.find_client(account, id, actor),
-            ClientStreamAction::RecordClient(login) => {
-                self.unless_revoked(actor, move |session, actor| session.record_client(*login, actor))
-            }
+            ClientStreamAction::RecordClient(login) => self.record_client_if_admitted(*login, actor),
             ClientStreamAction::Authenticated { account, mechanism } => {
                 stentor_runtime::increment(RuntimeCounter::Authenticated, 1);
                 tracing::info!(%account, mechanism = mechanism.name(), address = %self.address, "authenticated");

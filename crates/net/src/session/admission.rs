@@ -12,7 +12,7 @@ use std::task::{self, Poll};
 use std::time::Duration;
 use stentor_runtime::LatencyMetric;
 use stentor_stream::StreamDeadline;
-use stentor_xmpp::StreamCondition;
+use stentor_xmpp::{BareJid, StreamCondition};
 
 /// The state of a session that has not logged in yet.
 pub(super) struct LoginProgress {
@@ -28,6 +28,8 @@ pub(super) struct LoginProgress {
     pub(super) basis: Option<LoginBasis>,
     /// The name of the mechanism by which the client has authenticated.
     pub(super) mechanism: &'static str,
+    /// The account whose login the scripts have admitted. A guest that resumes a stream changes its account.
+    pub(super) admitted_account: Option<BareJid>,
 }
 
 impl LoginProgress {
@@ -42,6 +44,7 @@ impl LoginProgress {
             is_response_pending: false,
             basis: None,
             mechanism: "",
+            admitted_account: None,
         })
     }
 }

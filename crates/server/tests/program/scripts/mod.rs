@@ -2,6 +2,7 @@
 
 mod block_lists;
 mod examples;
+mod logins;
 mod web_requests;
 
 use std::fs;
