@@ -169,7 +169,7 @@ fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
     over.map(|record| record.key.to_string()).collect()
 }
 
-fn to_control_error(error: StanzaError) -> ControlError {
+pub(crate) fn to_control_error(error: StanzaError) -> ControlError {
     let (kind, text) = match error.condition {
         StanzaCondition::ItemNotFound => (ControlErrorKind::NotFound, "there is no such node"),
         StanzaCondition::Conflict => (ControlErrorKind::Conflict, "it already exists"),

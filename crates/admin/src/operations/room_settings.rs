@@ -5,11 +5,13 @@ use std::fmt;
 use std::str::FromStr;
 
 use stentor_engine::EntityKey;
+use stentor_entities::admin_tasks::check_room_settings;
 use stentor_entities::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, ns};
 
 use crate::inputs::{RoomValues, text_input};
+use crate::submit::to_control_error;
 use crate::{AdminContext, ControlError};
 
 /// The prefixes of settings in a room's form.
@@ -61,6 +63,13 @@ pub(super) fn check_setting_names(assignments: &[SettingAssignment]) -> Result<(
         Some(assignment) => Err(unknown_setting(&assignment.name, known.into_iter())),
         None => Ok(()),
     }
+}
+
+/// Checks for values that every room refuses.
+pub(super) fn check_setting_values(assignments: Vec<SettingAssignment>) -> Result<(), ControlError> {
+    let given: BTreeMap<String, String> =
+        assignments.into_iter().map(|assignment| (assignment.name, assignment.value)).collect();
+    check_room_settings(&given).map_err(to_control_error)
 }
 
 fn unknown_setting<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ControlError {

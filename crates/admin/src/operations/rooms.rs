@@ -14,7 +14,9 @@ use stentor_engine::{EntityKey, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
-use super::room_settings::{SettingAssignment, changes, check_setting_names, configuration, settings};
+use super::room_settings::{
+    SettingAssignment, changes, check_setting_names, check_setting_values, configuration, settings,
+};
 use super::{domains, server};
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, AccountOrDomainJid, DomainInput, RoomJid, RoomValues};
@@ -402,7 +404,8 @@ impl Operation for Config {
     }
 
     fn validate(&self) -> OperationResult<()> {
-        check_setting_names(&self.settings)
+        check_setting_names(&self.settings)?;
+        check_setting_values(changes(&self.settings, &self.values))
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {

@@ -47,7 +47,7 @@ use crate::protocol::InternalElement;
 use crate::protocol::rooms::ClearRoomHistory;
 use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
 pub(crate) use lifecycle::EXPORTED;
-pub use lifecycle::{OWN_FIELDS, room_defaults};
+pub use lifecycle::{OWN_FIELDS, check_room_settings, room_defaults};
 use lifecycle::{RoomConfig, RoomSubject};
 use messages::{
     PendingClearing, PendingRetraction, RelayedMessages, RemoteInvitations, RoomAdminTask, RoomHistory,

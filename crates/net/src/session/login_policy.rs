@@ -10,7 +10,9 @@ use stentor_runtime::ScriptHook;
 use stentor_runtime::protocol::InternalElement;
 use stentor_runtime::protocol::scripts::LoginCheck;
 use stentor_stream::{ClientLogin, PostponeReason};
-use stentor_xmpp::{BareJid, StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError, is_guest};
+use stentor_xmpp::{
+    BareJid, StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError, is_guest,
+};
 
 /// A login whose password, token or certificate is valid.
 #[derive(Clone, Debug)]
@@ -86,7 +88,9 @@ impl Session {
     /// the account's last one, earn a token, or evict another installation.
     pub(super) fn record_client_if_admitted(&mut self, login: ClientLogin, actor: &mut Context<Self>) {
         self.check_login(actor, move |verdict, session, actor| match verdict {
-            Ok(()) => session.unless_revoked(actor, move |session, actor| session.record_client(login, actor)),
+            Ok(()) => {
+                session.unless_revoked(actor, move |session, actor| session.record_client(login, actor))
+            }
             Err(refusal) => session.fail(to_stream_error(refusal)),
         });
     }

@@ -1,12 +1,12 @@
 //! The operator's default settings for the new rooms of a host. They have the short names of the fields of a room's
-//! form, such as `membersonly`.
+//! form, such as `membersonly`. Scripts and operations name the settings of one room in the same way.
 
-use super::config::{OWN_FIELDS, RoomConfig};
+use super::config::{OWN_FIELDS, RoomConfig, RoomConfigField};
 use crate::room::Room;
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use std::collections::BTreeMap;
 use stentor_engine::Effects;
-use stentor_xmpp::ns;
+use stentor_xmpp::{StanzaError, ns};
 
 /// Settings that only make sense for one room.
 const PER_ROOM_SETTINGS: [&str; 5] =
@@ -48,16 +48,39 @@ pub(crate) fn apply_changes(
                 names.join(", ")
             ));
         };
-        let values = match field.kind.ends_with("-multi") {
-            true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
-            false => vec![value.as_str()],
-        };
-        let given = FormField { name: field.name, values, ..FormField::default() };
-        let form = forms::write("submit", ns::MUC_ROOMCONFIG, [given]);
-        let next = config.with_form(&SubmittedForm::parse(form.root()).unwrap_or_default());
+        let next = config.with_form(&submitted_form([form_field(field, value)]));
         config = next.map_err(|error| format!("{name}={value}: {}", error.text.unwrap_or_default()))?;
     }
     Ok(config)
+}
+
+/// Checks the values of these settings as a room does, as far as the result is the same for every room. Ignores names
+/// that are not part of the configuration.
+///
+/// # Errors
+/// The error with which a room would refuse the settings.
+pub fn check_room_settings(changes: &BTreeMap<String, String>) -> Result<(), StanzaError> {
+    let mut config = RoomConfig::default();
+    // `passwordprotectedroom` alone is valid in a room that has a password.
+    config.password.push_str("unknown");
+    let known = config.fields();
+    let given =
+        known.iter().filter_map(|field| Some(form_field(field, changes.get(short_name(field.name))?)));
+    config.with_form(&submitted_form(given)).map(drop)
+}
+
+/// The field with a new value. Commas separate the values of a field that can have several.
+fn form_field<'a>(field: &RoomConfigField, value: &'a str) -> FormField<'a> {
+    let values = match field.kind.ends_with("-multi") {
+        true => value.split(',').map(str::trim).filter(|value| !value.is_empty()).collect(),
+        false => vec![value],
+    };
+    FormField { name: field.name, values, ..FormField::default() }
+}
+
+fn submitted_form<'a>(fields: impl IntoIterator<Item = FormField<'a>>) -> SubmittedForm {
+    let form = forms::write("submit", ns::MUC_ROOMCONFIG, fields);
+    SubmittedForm::parse(form.root()).unwrap_or_default()
 }
 
 impl Room {

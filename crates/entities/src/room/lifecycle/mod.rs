@@ -14,7 +14,7 @@ mod transfer;
 pub use config::OWN_FIELDS;
 pub(super) use config::{HISTORY_MAX, PrivateMessagePolicy, RoomConfig, VISIBLE_LIMIT};
 pub(super) use defaults::apply_changes;
-pub use defaults::room_defaults;
+pub use defaults::{check_room_settings, room_defaults};
 pub(crate) use export::EXPORTED;
 pub(crate) use load::queries;
 pub(crate) use records::RoomSubject;

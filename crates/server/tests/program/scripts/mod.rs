@@ -230,6 +230,7 @@ fn script_try_refuses_values_that_no_server_accepts() {
             "must be one of",
         ),
         ("room.config", json!({ "room": room, "settings": ["membersonli=1"] }), "has no setting membersonli"),
+        ("room.config", json!({ "room": room, "settings": ["membersonly=maybe"] }), "accepts 0 or 1"),
         ("room.set-defaults", json!({ "settings": ["membersonly=maybe"] }), "membersonly=maybe: "),
     ] {
         let with = json!({ "operation": operation, "input": input }).to_string();
@@ -237,7 +238,11 @@ fn script_try_refuses_values_that_no_server_accepts() {
         assert!(!output.status.success(), "{operation}");
         assert_contains(&String::from_utf8_lossy(&output.stderr), expected);
     }
-    let input = json!({ "room": room, "settings": ["membersonly=1", format!("roomadmins={ROMEO}")] });
+    // The room may have a password already.
+    let admins = format!("roomadmins={ROMEO}");
+    let settings =
+        ["membersonly=1", "passwordprotectedroom=1", "getmemberlist=moderator, visitor", admins.as_str()];
+    let input = json!({ "room": room, "settings": settings });
     let with = json!({ "operation": "room.config", "input": input }).to_string();
     assert!(server.command(&["script", "try", "rule", "event", "--with", &with]).status.success());
     uninstall(&server);
