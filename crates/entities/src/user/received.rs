@@ -288,7 +288,10 @@ impl User {
             if !self.has_capacity_for(delivery, stanza.size())
                 && !self.evict_from_inbox(now, stanza, decision.is_archived, effects)
             {
-                // XEP-0160 3: if the queue is full, the message is refused before anything is written.
+                if is_reliable {
+                    self.report_refused(now, stanza, effects);
+                }
+                // XEP-0160 3: if the queue is full, the message is refused without being stored.
                 return ForwardOutcome::Rejected(self.inbox_full_error());
             }
             let targets = if delivery == DeliveryDecision::Named {

@@ -21,7 +21,7 @@ use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, EntityKey, ForwardOutcome, LogId, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
+    Effects, EntityKey, LogId, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
 };
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
 
@@ -274,16 +274,9 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.change_presence(change, self.out.effects);
     }
 
-    /// Handles a message as if its sender had sent it by reliable delivery. The sender learns of no refusal, so a
-    /// full inbox is reported as a limit.
+    /// Handles a message as if its sender had sent it by reliable delivery. The sender learns of no refusal.
     pub(crate) fn receive_message(&mut self, message: Stanza) {
-        let outcome = self.user.receive(self.now, message, true, self.out.effects);
-        if let ForwardOutcome::Rejected(error) = outcome
-            && error.text == self.user.inbox_full_error().text
-        {
-            let text = format!("A notice for {} was dropped, because its inbox is full.", self.user.jid);
-            self.out.limit_reached(text);
-        }
+        self.user.receive(self.now, message, true, self.out.effects);
     }
 
     /// Removes the messages that `predicate` selects, if they still wait for a client.

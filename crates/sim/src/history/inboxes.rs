@@ -9,8 +9,9 @@ use crate::plan::EVICTING_LIMIT_MIN;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{EntityKey, LogId, StoreWrite, WriteSet};
 
-fn is_notice(entry: &[u8]) -> bool {
-    String::from_utf8_lossy(entry).contains(" id='offline-dropped-archived-")
+/// True if the entry is the notice that messages of this kind were dropped.
+fn is_notice(entry: &[u8], kind: &str) -> bool {
+    String::from_utf8_lossy(entry).contains(&format!(" id='offline-dropped-{kind}-"))
 }
 
 #[derive(Debug)]
@@ -45,7 +46,10 @@ impl InboxModel {
     /// Adds an open entry of a log, if it is one of an inbox.
     pub(super) fn restore(&mut self, owner: &EntityKey, id: LogId, entry: &[u8]) {
         // A notice does not count towards the limit.
-        if is_notice(entry) {
+        if is_notice(entry, "notices") {
+            return;
+        }
+        if is_notice(entry, "archived") {
             self.notified.insert(owner.clone());
         } else if has_in_header(entry, " way='in'") || has_in_header(entry, " way='own'") {
             let waiting =

@@ -71,6 +71,11 @@ pub(crate) fn subscription(node: &str, subscriber: &str, state: &str) -> Element
     event.attr("node", node).attr("jid", subscriber).attr("subscription", state).build()
 }
 
+/// True if the event begins or ends a subscription. The deletion of a node ends all of them.
+pub(crate) fn changes_subscription(event: &Element) -> bool {
+    event.children().any(|child| matches!(child.name(), "subscription" | "delete"))
+}
+
 /// The node that an event is about.
 pub(crate) fn node_name(event: &Element) -> Option<&str> {
     event.children().next()?.attribute("node")

@@ -5,6 +5,7 @@
 
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
+use crate::pubsub::model::event;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};
@@ -23,6 +24,8 @@ pub(super) enum DroppedKind {
     Archived,
     /// PubSub notifications for a device that has not come back.
     Notifications,
+    /// Messages that the server, one of its rooms or one of its nodes has written itself.
+    Notices,
 }
 
 impl DroppedKind {
@@ -32,7 +35,8 @@ impl DroppedKind {
         if stanza.from()?.as_str() != stanza.to()?.domain() {
             return None;
         }
-        [Self::Markers, Self::Archived, Self::Notifications].into_iter().find(|kind| kind.name() == name)
+        let kinds = [Self::Markers, Self::Archived, Self::Notifications, Self::Notices];
+        kinds.into_iter().find(|kind| kind.name() == name)
     }
 
     fn name(self) -> &'static str {
@@ -40,6 +44,7 @@ impl DroppedKind {
             Self::Markers => "markers",
             Self::Archived => "archived",
             Self::Notifications => "notifications",
+            Self::Notices => "notices",
         }
     }
 
@@ -56,6 +61,10 @@ impl DroppedKind {
             Self::Notifications => format!(
                 "Your offline storage was full, so PubSub notifications since {since} were dropped for a device that \
                  stayed offline. Fetch the items of its nodes to catch up."
+            ),
+            Self::Notices => format!(
+                "Your offline storage was full, so notices from the server, its rooms or its PubSub nodes since {since} \
+                 were dropped. Check your rooms, your subscriptions, and the pending requests for your nodes."
             ),
         }
     }
@@ -74,10 +83,36 @@ impl User {
             ids.len(),
             kind.name()
         ));
+        self.store_drop_notice(now, kind, id_timestamp(*first), effects);
+    }
+
+    /// A reliable message is refused for lack of room. If the server has written it, no person gets the error, so this
+    /// tells the user and the operator.
+    pub(crate) fn report_refused(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if !self.is_server_notice(stanza) {
+            return;
+        }
+        effects.limit_reached(format!("A notice for {} was dropped, because its inbox is full.", self.jid));
+        self.store_drop_notice(now, DroppedKind::Notices, now.unix, effects);
+    }
+
+    /// True if a host, a room or a node of this server has written the message. An ordinary notification does not count,
+    /// because its node reports the gap with the next one.
+    fn is_server_notice(&self, stanza: &Stanza) -> bool {
+        let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
+        if self.hosts.is_pubsub_service(from.domain()) {
+            let event = stanza.child("event", ns::PUBSUB_EVENT);
+            return event.is_none_or(|event| event::changes_subscription(&event));
+        }
+        self.hosts.is_room_service(from.domain()) || self.hosts.get(from.as_str()).is_some()
+    }
+
+    /// Stores a notice, unless one of this kind waits. `since` is the time of the first message that was dropped.
+    fn store_drop_notice(&mut self, now: Now, kind: DroppedKind, since: u64, effects: &mut Effects) {
         if self.inbox.has_notice(kind) {
             return;
         }
-        let text = kind.text(&timestamp(id_timestamp(*first)));
+        let text = kind.text(&timestamp(since));
         // Some apps hide headlines, so the notice is a chat message.
         let mut notice =
             Stanza::message(MessageType::Chat).with_from(self.jid.to_domain()).with_to(&self.jid);

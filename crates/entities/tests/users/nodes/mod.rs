@@ -4,6 +4,7 @@ mod access;
 mod access_changes;
 mod affiliations;
 mod devices;
+mod full_quota;
 mod large;
 mod limits;
 mod options;

@@ -298,6 +298,10 @@ fn notice_for_a_full_inbox_is_reported() {
     scenario.sends(C, "<message to='bob@b.example' type='chat'><body>first</body></message>");
     destroys(&mut scenario);
     assert!(scenario.limits_reached.concat().contains("A notice for bob@b.example was dropped"));
+    scenario.connects(B);
+    scenario.sends(B, "<presence/>");
+    let got = scenario.take(B).concat();
+    assert!(got.contains("so notices from the server"), "{got}");
 }
 
 #[test]
