@@ -6,6 +6,7 @@
 use super::ServiceNode;
 use super::read::NodeQuery;
 use super::responses::NodeResponse;
+use super::subscribers::with_gap_notice;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::RelayedLastItem;
 use crate::pubsub::model::item::ItemRecord;
@@ -88,8 +89,7 @@ impl ServiceNode {
 
     /// The relay for the subscription of this address, or else for that of its bare address.
     fn relay_of(&self, jid: &Jid) -> Option<EntityKey> {
-        let subscription =
-            self.subscribers.get(jid).or_else(|| self.subscribers.get(&jid.to_bare().to_jid()))?;
+        let subscription = self.subscribers.for_client(jid).next()?;
         address::relay_address(self.key.jid(), subscription.relay?).map(EntityKey::Node)
     }
 
@@ -137,7 +137,16 @@ impl ServiceNode {
                         stanza.clone().with_to(relay.jid()).with(&RelayedLastItem { to }.to_element());
                     effects.send(relay, EntityEvent::Relay(relayed));
                 }
-                _ => self.hosts.send(stanza.clone().with_to(to), effects),
+                _ => {
+                    let mut last = stanza.clone();
+                    // The gap stays recorded, because nobody confirms a last item.
+                    if self.node.config.is_durable()
+                        && let Some(subscription) = self.subscribers.for_client(&to).next()
+                    {
+                        last = with_gap_notice(last, subscription);
+                    }
+                    self.hosts.send(last.with_to(to), effects);
+                }
             }
         }
     }

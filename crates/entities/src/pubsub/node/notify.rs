@@ -150,11 +150,11 @@ impl ServiceNode {
     }
 
     /// Sends a person a message that must not be lost, whatever the node's configuration.
-    pub(super) fn send_reliably(&mut self, now: Now, to: &Jid, content: &Element, effects: &mut Effects) {
+    pub(super) fn send_reliably(&mut self, now: Now, to: &Jid, message: Stanza, effects: &mut Effects) {
         let Some(target) = self.hosts.entity_of(to) else { return };
-        let mut stanza = Stanza::message(MessageType::Normal).with_from(self.address()).with_to(to.clone());
+        let mut stanza = message.with_from(self.address()).with_to(to.clone());
         stanza.set_id(Some(&self.next_id(now)));
-        self.delivery.post(now, target, stanza.with(content), effects);
+        self.delivery.post(now, target, stanza, effects);
     }
 
     /// Removes refused messages from the log.

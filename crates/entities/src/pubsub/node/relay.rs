@@ -178,6 +178,9 @@ impl NodeRelay {
         };
         if self.backlog.first(&account_of(&to)).is_none() {
             RelayedLastItem::remove_from(&mut stanza);
+            if let Some(subscription) = self.subscribers.for_client(&to).next() {
+                stanza = with_gap_notice(stanza, subscription);
+            }
             self.hosts.send(stanza.with_to(to), effects);
         }
     }

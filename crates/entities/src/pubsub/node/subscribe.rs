@@ -2,14 +2,14 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
-use super::subscribers::{NodeSubscription, default_options};
+use super::subscribers::{NodeSubscription, default_options, with_gap_notice};
 use crate::pubsub::model::{AccessModel, NodeAffiliation, PubSubError, event};
 use crate::pubsub::service::{AUTHORIZATION, command_stage, command_warning};
 use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::{Effects, Now};
-use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, ns};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaCondition, ns};
 
 /// The number of requests that are sent to an owner again at once.
 const PENDING_MAX: usize = 1_000;
@@ -158,9 +158,9 @@ impl ServiceNode {
     /// 8.6: asks every owner for approval. The first response counts.
     fn request_approval(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
         let owners: Vec<Jid> = self.owners().filter_map(|owner| Jid::parse(owner).ok()).collect();
-        let form = self.approval_form(jid);
+        let request = self.approval_request(jid);
         for owner in owners.iter() {
-            self.send_reliably(now, owner, &form, effects);
+            self.send_reliably(now, owner, request.clone(), effects);
         }
     }
 
@@ -172,8 +172,8 @@ impl ServiceNode {
     ) -> IqResult {
         let owner = request.stanza.from().ok_or(StanzaCondition::BadRequest)?;
         let mut pending = self.subscribers.iter().filter(|(_, subscription)| !subscription.is_approved);
-        let forms: Vec<Element> =
-            pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval_form(jid)).collect();
+        let messages: Vec<Stanza> =
+            pending.by_ref().take(PENDING_MAX).map(|(jid, _)| self.approval_request(jid)).collect();
         let note = pending.last().map(|_| {
             let text = format!(
                 "Only {PENDING_MAX} requests are sent at once. Approve or deny them, then run the \
@@ -181,22 +181,22 @@ impl ServiceNode {
             );
             command_warning(&text)
         });
-        for form in forms.iter() {
-            self.send_reliably(request.now, owner, form, effects);
+        for message in messages {
+            self.send_reliably(request.now, owner, message, effects);
         }
         let session = self.hosts.command_session_id(request.stanza.payload().as_ref());
         Ok(IqResponse::Payload(command_stage(&session, "completed", note.as_slice())))
     }
 
-    /// The form with which an owner approves or denies a request.
-    fn approval_form(&self, jid: &Jid) -> Element {
+    /// A message with the form with which an owner approves or denies a request.
+    fn approval_request(&self, jid: &Jid) -> Stanza {
         let field = |name, kind, label, value| FormField::new(name, kind, label).with_value(value);
         let fields = [
             field("pubsub#node", "text-single", "Node", &*self.name),
             field("pubsub#subscriber_jid", "jid-single", "Subscriber", jid.as_str()),
             field("pubsub#allow", "boolean", "Allow this address to subscribe to the node", "0"),
         ];
-        forms::write("form", AUTHORIZATION, fields)
+        Stanza::message(MessageType::Normal).with(&forms::write("form", AUTHORIZATION, fields))
     }
 
     /// Handles an owner's response to an approval request.
@@ -239,17 +239,23 @@ impl ServiceNode {
     ) {
         let before = self.subscribers.get(jid).cloned();
         let state = if is_allowed { "subscribed" } else { "none" };
+        let event = event::subscription(&self.name, jid.as_str(), state);
+        let mut notice = Stanza::message(MessageType::Normal).with(&event);
         if is_allowed {
             let subscription = before.map(NodeSubscription::approved);
             let Some(subscription) = subscription.or_else(|| NodeSubscription::new(true, None).ok()) else {
                 return;
             };
             self.put_subscription(jid, subscription, effects);
-        } else {
-            self.subscribers.remove(jid, effects);
+        } else if let Some(ended) = self.subscribers.remove(jid, effects)
+            && ended.has_gap
+        {
+            // No later notification can report the gap. Its text does not belong into the archive.
+            notice = with_gap_notice(notice, &ended);
+            notice.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
         }
         self.report_users(now, [jid.to_bare()], effects);
-        self.send_reliably(now, jid, &event::subscription(&self.name, jid.as_str(), state), effects);
+        self.send_reliably(now, jid, notice, effects);
         self.notify_owners(now, jid, state, effects);
         if is_allowed {
             self.send_last(jid, effects);

@@ -218,6 +218,11 @@ impl SubscriptionTable {
         self.direct.get(jid).or_else(|| self.relayed.get(jid))
     }
 
+    /// The subscriptions that reach a client: that of its address, and then that of its bare address.
+    pub(super) fn for_client(&self, jid: &Jid) -> impl Iterator<Item = &NodeSubscription> + use<'_> {
+        self.get(jid).into_iter().chain(self.get(&jid.to_bare().to_jid()))
+    }
+
     /// The subscriptions of a person.
     pub(super) fn for_user(&self, who: &BareJid) -> impl Iterator<Item = (&Jid, &NodeSubscription)> {
         addresses_of(&self.direct, who).chain(addresses_of(&self.relayed, who))

@@ -55,3 +55,20 @@ fn dropped_subscription_requests_are_reported_once() {
     assert!(scenario.limits_reached.concat().contains("A notice for francisco@b.example was dropped"));
     assert_eq!(logs_in(&mut scenario).matches(DROP_NOTICE).count(), 1);
 }
+
+#[test]
+fn end_of_a_subscription_reports_the_gap() {
+    let mut scenario = with_gap("francisco@b.example");
+    assert!(!logs_in(&mut scenario).contains(DROP_NOTICE));
+    set(&mut scenario, HAMLET, "#owner", &require_approval());
+    let got = scenario.take(FRANCISCO).concat();
+    assert!(got.contains("subscription='none'") && got.contains("were skipped"), "{got}");
+}
+
+#[test]
+fn last_item_reports_the_gap() {
+    let mut scenario = with_gap("francisco@b.example");
+    logs_in(&mut scenario);
+    let got = subscribes(&mut scenario, FRANCISCO).concat();
+    assert!(got.contains(&entry("c")) && got.contains("were skipped"), "{got}");
+}

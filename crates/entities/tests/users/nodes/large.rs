@@ -108,6 +108,8 @@ fn relay_reports_gap_to_full_account() {
     }
     scenario.dies(&relay());
     scenario.come_online(&[FRANCISCO]);
+    let last = subscribes(&mut scenario, FRANCISCO).concat();
+    assert!(last.contains(&entry("c")) && last.contains("were skipped"), "{last}");
     assert_gap_reported_once(&mut scenario);
     assert!(scenario.limits_reached.concat().contains("queued for francisco@b.example"));
 }
