@@ -121,7 +121,8 @@ impl ServiceNode {
         let mut limit = None;
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
-            let is_outcast = self.node.affiliation(jid.bare()) == Some(NodeAffiliation::Outcast);
+            let affiliation = self.node.affiliation(jid.bare());
+            let may_read = !matches!(affiliation, Some(NodeAffiliation::Outcast | NodeAffiliation::PublishOnly));
             let capacity = self.subscribers.check_capacity(&self.hosts, &jid);
             let has_room = capacity.is_ok();
             if let Err(full) = capacity {
@@ -129,7 +130,7 @@ impl ServiceNode {
             }
             match state {
                 "subscribed" if before == Some("subscribed") => {}
-                "subscribed" if has_room && !is_outcast => {
+                "subscribed" if has_room && may_read => {
                     self.resolve_subscription(request.now, &jid, true, effects)
                 }
                 "none" if before.is_some() => self.resolve_subscription(request.now, &jid, false, effects),

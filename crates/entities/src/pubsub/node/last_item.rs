@@ -22,9 +22,12 @@ use stentor_xmpp::{Jid, Stanza};
 pub(super) struct WaitingLastItems(BTreeMap<EntityKey, (LogId, BTreeSet<Jid>)>);
 
 impl ServiceNode {
-    /// Sends the last item to a person who has subscribed, if the node is configured to do so.
+    /// Sends the last item to a person who has subscribed and wants notifications, if the node is configured to do so.
     pub(super) fn send_last(&mut self, to: &Jid, effects: &mut Effects) {
         if !self.node.config.sends_last_on_subscription() || self.items.newest().is_none() {
+            return;
+        }
+        if !self.subscribers.for_client(to).any(|subscription| subscription.is_notified()) {
             return;
         }
         if self.node.config.is_durable()

@@ -6,7 +6,7 @@ use super::ServiceNode;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::PresenceInterest;
 use stentor_engine::{Effects, EntityKey, Now};
-use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza};
+use stentor_xmpp::{BareJid, PresenceType, Stanza};
 
 impl ServiceNode {
     /// Notifies the accounts of these people whether the node wants to know when they come online. Skips people of
@@ -30,11 +30,7 @@ impl ServiceNode {
         let Some(from) = stanza.from() else {
             return;
         };
-        let is_notified =
-            |jid: &Jid| self.subscribers.get(jid).is_some_and(|subscription| subscription.is_notified());
-        if self.node.config.sends_last_on_presence()
-            && (is_notified(from) || is_notified(&from.to_bare().to_jid()))
-        {
+        if self.node.config.sends_last_on_presence() {
             self.send_last(from, effects);
         }
     }

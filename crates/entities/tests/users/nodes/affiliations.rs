@@ -4,6 +4,32 @@ use super::*;
 use stentor_engine::{CommandReply, EntityCommand};
 
 #[test]
+fn subscriber_without_notifications_gets_no_last_item() {
+    let mut scenario = with_node(&[]);
+    publishes(&mut scenario, HAMLET, "a", "a");
+    let options = form("subscribe_options", &[("deliver", "0")]);
+    let subscribe = format!("<subscribe node='{NODE}' jid='francisco@b.example'/><options>{options}</options>");
+    let got = set(&mut scenario, FRANCISCO, "", &subscribe).concat();
+    assert!(got.contains("subscription='subscribed'") && !got.contains("<item "), "{got}");
+}
+
+#[test]
+fn owner_cannot_subscribe_somebody_who_may_not_read() {
+    for affiliation in ["outcast", "publish-only"] {
+        let mut scenario = with_node(&[]);
+        let change = format!("<affiliation jid='francisco@b.example' affiliation='{affiliation}'/>");
+        set(&mut scenario, HAMLET, "#owner", &format!("<affiliations node='{NODE}'>{change}</affiliations>"));
+        let change = "<subscription jid='francisco@b.example' subscription='subscribed'/>";
+        let request = format!("<subscriptions node='{NODE}'>{change}</subscriptions>");
+        let got = set(&mut scenario, HAMLET, "#owner", &request).concat();
+        assert!(got.contains("type='error'"), "{affiliation}: {got}");
+        scenario.clear();
+        publishes(&mut scenario, HAMLET, "a", "a");
+        scenario.assert_received(FRANCISCO, &[]);
+    }
+}
+
+#[test]
 fn subscriber_turns_notifications_off() {
     let mut scenario = with_node(&[]);
     let jid = "francisco@b.example";
