@@ -122,7 +122,8 @@ impl ServiceNode {
         for (jid, state) in changes {
             let before = self.subscribers.get(&jid).map(|subscription| subscription.state());
             let affiliation = self.node.affiliation(jid.bare());
-            let may_read = !matches!(affiliation, Some(NodeAffiliation::Outcast | NodeAffiliation::PublishOnly));
+            let may_read =
+                !matches!(affiliation, Some(NodeAffiliation::Outcast | NodeAffiliation::PublishOnly));
             let capacity = self.subscribers.check_capacity(&self.hosts, &jid);
             let has_room = capacity.is_ok();
             if let Err(full) = capacity {

@@ -9,11 +9,12 @@
 use super::drop_notices::DroppedKind;
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
+use crate::pubsub::model::event;
 use crate::user::User;
 use crate::user::messages::DeliveryDecision;
 use crate::user::received::{FilterStep, ReceivedStanza, rejected};
 use stentor_engine::{Effects, LogId, Now};
-use stentor_xmpp::{Jid, MessageType, StanzaCondition, ns};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, ns};
 
 /// Milliseconds for which a notification waits for its device, if others need the room: 30 days.
 const NOTIFICATION_TTL: u64 = 30 * 24 * 3_600 * 1_000;
@@ -30,11 +31,7 @@ impl User {
         effects: &mut Effects,
     ) -> FilterStep {
         let ReceivedStanza { now, stanza, is_reliable, .. } = received;
-        let is_service = |from: &Jid| from.local().is_none() && self.hosts.is_pubsub_service(from.domain());
-        let is_notification = stanza.message_type() == MessageType::Normal
-            && stanza.from().is_some_and(is_service)
-            && stanza.has_child("event", ns::PUBSUB_EVENT);
-        if !is_notification {
+        if !self.is_notification(stanza) {
             return FilterStep::Continue;
         }
         let Some(to) = stanza.to() else { return FilterStep::Continue };
@@ -58,6 +55,28 @@ impl User {
         let targets = if to.is_bare() { TargetResources::Any } else { TargetResources::Device };
         self.store_and_deliver(now, LogEntry::new(now, EntryDirection::In(targets), stanza.clone()), effects);
         FilterStep::CONSUMED
+    }
+
+    /// True if a message is a durable notification from a service of this server.
+    fn is_notification(&self, stanza: &Stanza) -> bool {
+        let is_service = |from: &Jid| from.local().is_none() && self.hosts.is_pubsub_service(from.domain());
+        stanza.message_type() == MessageType::Normal
+            && stanza.from().is_some_and(is_service)
+            && stanza.has_child("event", ns::PUBSUB_EVENT)
+    }
+
+    /// The resources that may get an imported offline message. A notification for one device stays with it, if its id
+    /// shows that Stentor has sent it. Other servers give their offline messages to any client.
+    pub(super) fn imported_targets(&self, stanza: &Stanza) -> TargetResources {
+        if stanza.to().is_none_or(|to| to.is_bare()) || !self.is_notification(stanza) {
+            return TargetResources::Any;
+        }
+        let event = stanza.child("event", ns::PUBSUB_EVENT);
+        let prefix = event.as_ref().and_then(event::node_name).map(event::id_prefix);
+        match stanza.id().zip(prefix) {
+            Some((id, prefix)) if id.starts_with(&prefix) => TargetResources::Device,
+            _ => TargetResources::Any,
+        }
     }
 
     /// Evicts old notifications if the limit is reached. Returns true if one more may wait for a device.

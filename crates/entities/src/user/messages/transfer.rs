@@ -35,7 +35,7 @@ impl User {
         let direction = match (is_own(stanza.from()), is_own(stanza.to())) {
             (true, true) => EntryDirection::ToSelf(TargetResources::Any, None),
             (true, false) if !message.is_waiting => EntryDirection::Out(None),
-            _ => EntryDirection::In(TargetResources::Any),
+            _ => EntryDirection::In(self.imported_targets(&stanza)),
         };
         let mut entry = LogEntry { is_archived, ..LogEntry::new(Now { unix: at, ..now }, direction, stanza) };
         entry.is_read = !message.is_waiting && self.hosts.level >= FormatLevel::V4;

@@ -8,7 +8,8 @@ fn subscriber_without_notifications_gets_no_last_item() {
     let mut scenario = with_node(&[]);
     publishes(&mut scenario, HAMLET, "a", "a");
     let options = form("subscribe_options", &[("deliver", "0")]);
-    let subscribe = format!("<subscribe node='{NODE}' jid='francisco@b.example'/><options>{options}</options>");
+    let subscribe =
+        format!("<subscribe node='{NODE}' jid='francisco@b.example'/><options>{options}</options>");
     let got = set(&mut scenario, FRANCISCO, "", &subscribe).concat();
     assert!(got.contains("subscription='subscribed'") && !got.contains("<item "), "{got}");
 }

@@ -2,7 +2,8 @@
 //! subscribers who do not exist any more (12.4).
 
 use super::*;
-use stentor_entities::UserLimits;
+use stentor_entities::{UserLimits, transfer};
+use stentor_transfer::{ImportBatch, TransferMessage, TransferOwner, TransferRecord};
 
 const PHONE: &str = "francisco@b.example/phone";
 
@@ -169,4 +170,26 @@ fn account_is_told_when_old_notifications_are_dropped() {
     publishes(&mut scenario, HAMLET, "new", "a");
     scenario.assert_received(PHONE, &["<message …PubSub notifications since 2023-11-14…were dropped…"]);
     assert!(scenario.limits_reached.concat().contains("Dropped: 1 (notifications)"));
+}
+
+#[test]
+fn imported_notification_waits_for_its_device() {
+    let mut old = with_device(UserLimits::default());
+    publishes(&mut old, HAMLET, "a", "a");
+    let [own] = old.take(FRANCISCO).try_into().unwrap();
+    // Other servers have other ids, and no queues for devices.
+    let foreign = own.replace(" id='", " id='other-");
+    let waiting = |xml| {
+        TransferRecord::Message(TransferMessage { xml, is_waiting: true, ..TransferMessage::default() })
+    };
+    let pieces = vec![waiting(own), waiting(foreign)];
+    let batch = ImportBatch { source: "old".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    let owner = transfer::owner_key(&TransferOwner::Account("francisco@b.example".into())).unwrap();
+    let mut scenario = Scenario::with_limits(UserLimits::default());
+    scenario.commands(owner, transfer::request(&batch));
+    scenario.connects(PHONE);
+    scenario.sends(PHONE, "<presence/>");
+    assert_eq!(received(&mut scenario, PHONE), ["other-a"]);
+    returns(&mut scenario);
+    assert_eq!(received(&mut scenario, FRANCISCO), ["a"]);
 }
