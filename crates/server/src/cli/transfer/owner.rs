@@ -141,6 +141,10 @@ impl<'a> ImportRun<'a> {
                 let import = IncrementalImport::new(self.cli_session, &mut plan, kinds)?;
                 self.send_batches(&mut plan, Some(import), domain, &mut advance)?
             }
+            OwnerDiff::NewFiles => {
+                self.summary.lock().report.record_omitted(owner, USED);
+                true
+            }
             OwnerDiff::Unchanged => {
                 if let Some(credentials) = &plan.credentials {
                     domain.record_credentials(credentials);

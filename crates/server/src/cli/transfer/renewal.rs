@@ -16,6 +16,9 @@ use super::server::call_json;
 
 /// The reason reported for an owner of which imports no longer change anything but the messages.
 pub(super) const USED: &str = "changes other than new messages: it was used here since an earlier run";
+/// The reason reported for a used owner that gets nothing, because the sources may have another one under its name.
+const USED_AND_UNRECOGNIZED: &str = "all its changes, also new messages and files: it was used here, and the \
+                                     source may no longer have the same one under its name";
 /// The reason reported for an account with a session, or a room with occupants.
 pub(super) const IN_USE: &str = "its changes: it is in use at the moment";
 /// The reason for an account that seems to have been removed and registered again. It must not inherit the archive.
@@ -59,8 +62,10 @@ pub(super) enum OwnerDiff {
     Unchanged,
     /// These kinds have changed.
     Changed(BTreeSet<TransferRecordKind>),
-    /// The owner was used here, so it gets only its new messages. The flag is true if other kinds have changed too.
+    /// The owner was used here, so it gets only its new messages and files. The flag is true if other kinds have changed too.
     NewMessages(bool),
+    /// The owner was used here, and has changes but no new messages. It gets only its new files.
+    NewFiles,
     /// The sources no longer have the owner. The batch disables or removes it, and the text is for the report.
     Removed(Box<ImportBatch>, &'static str),
     /// An earlier run has already disabled or removed the owner.
@@ -98,8 +103,10 @@ impl OwnerDiff {
                 Self::Unchanged
             } else if is_same_owner && changed.contains(&TransferRecordKind::Messages) {
                 Self::NewMessages(changed.len() > 1)
+            } else if is_same_owner {
+                Self::NewFiles
             } else {
-                Self::Rejected(USED)
+                Self::Rejected(USED_AND_UNRECOGNIZED)
             }
         } else if known.contents.origin != plan.contents.origin && !changed.is_empty() {
             Self::Rejected(

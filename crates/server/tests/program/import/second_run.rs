@@ -275,6 +275,24 @@ fn used_owners_get_only_their_new_messages() {
 }
 
 #[test]
+fn used_account_with_other_changes_gets_its_new_files() {
+    let server = CheckedServer::start(&WEB);
+    run(&server, "import", &[], &prosody(&server, 3));
+    let _juliet = TestClient::bound(&server, address("moving"), "juliet@example.org/a");
+    let files = [
+        ("example%2eorg/roster/juliet.dat", r#"return { ["a@b"] = {} }"#),
+        (
+            "upload/uploads.list",
+            r#"item({ name = "request"; key = "laterrandom"; with = "juliet@example.org" });"#,
+        ),
+        ("upload/http_file_share/laterrandom.bin", "new"),
+    ];
+    let report = run(&server, "import", &[], &folder_with(&server, &files));
+    assert_eq!(names(&report, "left_out", "used here"), &json!(["juliet@example.org"]));
+    assert!(exchange(&server, &request("GET", "/file_share/laterrandom/a.txt", "", "")).ends_with("new"));
+}
+
+#[test]
 fn import_fails_until_a_connected_account_can_get_its_messages() {
     let server = CheckedServer::start(&[]);
     let source = prosody(&server, 3);
