@@ -6,7 +6,7 @@ use crate::history::{ImportHistory, ImportHistoryCache, SourceOrigin};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
 use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, to_json};
-use crate::xml::{self, CLIENT, INVALID, STANZA_IDS, serialize};
+use crate::xml::{self, AVATAR_DATA, AVATAR_METADATA, CLIENT, INVALID, STANZA_IDS, VCARD, serialize};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rusqlite::{OptionalExtension, params};
@@ -23,9 +23,6 @@ use stentor_transfer::{
 };
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 
-const AVATAR_DATA: &str = "urn:xmpp:avatar:data";
-const AVATAR_METADATA: &str = "urn:xmpp:avatar:metadata";
-const VCARD: &str = "vcard-temp";
 /// The private element by which ejabberd marks a banned account.
 const BANNED: &str = "jabber:ejabberd:banned";
 
@@ -137,12 +134,17 @@ impl<'a> ImportCollector<'a> {
                 self.derive_bookmarks(owner, &item.xml)
             }
             TransferRecord::Settings { node, .. } if node == OLD_BOOKMARKS => {
+                // A source can spread the settings of one node over several rows.
+                let key = format!("reported bookmarks of {owner}");
+                if self.remembered::<bool>(&key)?.is_some() {
+                    return Ok(());
+                }
                 self.report_changed(
                     owner,
                     "personal nodes: storage:bookmarks is made from the bookmarks, so it is private and has default \
                      settings",
                 );
-                Ok(())
+                self.remember(&key, &true)
             }
             TransferRecord::Affiliation { jid, .. } if is_account && jid == owner.to_string() => Ok(()),
             TransferRecord::Affiliation { node, jid, .. } | TransferRecord::Subscription { node, jid, .. }
@@ -435,9 +437,11 @@ mod tests {
             is_pending: false,
             is_paused: false,
         };
+        collector.add(&owner, settings.clone()).unwrap();
         collector.add(&owner, settings).unwrap();
         collector.add(&owner, subscription).unwrap();
         let report = collector.report.borrow();
         assert_eq!((report.changed.len(), report.left_out.len()), (1, 1));
+        assert!(report.changed.values().all(|finding| finding.count == 1), "one node counts once");
     }
 }

@@ -3,6 +3,9 @@
 use jiff::Timestamp;
 use stentor_xml::{Element, ElementRef, escape_attribute, escape_text};
 
+pub(crate) const AVATAR_DATA: &str = "urn:xmpp:avatar:data";
+pub(crate) const AVATAR_METADATA: &str = "urn:xmpp:avatar:metadata";
+pub(crate) const VCARD: &str = "vcard-temp";
 pub(crate) const CLIENT: &str = "jabber:client";
 pub(crate) const DELAY: &str = "urn:xmpp:delay";
 pub(crate) const STANZA_IDS: &str = "urn:xmpp:sid:0";
