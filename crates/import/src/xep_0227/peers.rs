@@ -1,5 +1,6 @@
 //! XEP-0227 1.1 as Prosody and ejabberd load it. Each reads a part of the format, and deviates in its own way.
 
+use super::legacy_forms::LegacyForms;
 use super::write::{PieWriter, host_tags, keys, within};
 use super::{ARCHIVE, ROSTER};
 use crate::error::{MigrationError, Result};
@@ -8,16 +9,19 @@ use crate::spool::{ImportSpool, rank};
 use crate::xml::tag;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use stentor_transfer::{TransferOwner, TransferRecord, TransferScramKeys};
+use stentor_transfer::{TransferContact, TransferOwner, TransferRecord, TransferScramKeys};
 
 /// The hash function whose keys both servers use, unless they are configured otherwise.
 const HASH: &str = "SHA-1";
 /// Bytes of a file's name.
 const NAME_BYTES_MAX: usize = 255;
+/// The reason reported for data with an address that the server cannot prepare.
+const REFUSED_ADDRESS: &str = "the other server does not accept the address";
 
 /// A server for which an export is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,23 +48,29 @@ impl ExportTarget {
         let mut owners = std::iter::successors(spool.owner_after(None).transpose(), |last| {
             spool.owner_after(Some(last.as_ref().ok()?)).transpose()
         });
+        let mut new_names = BTreeSet::new();
         if self == Self::Ejabberd {
             return self.write_file(&folder.join("export.xml"), &host, |writer| {
-                owners.try_for_each(|owner| self.write_owner(spool, &owner?, &host, Some(writer), report))
+                owners.try_for_each(|owner| {
+                    let owner = owner?;
+                    match self.account_address(spool, &owner, &mut new_names, report)? {
+                        Some(jid) => self.write_account(spool, &owner, &jid, &host, writer, report),
+                        None => Ok(()),
+                    }
+                })
             });
         }
         for owner in owners {
             let owner = owner?;
-            let name = format!("{owner}.xml");
-            match owner {
-                TransferOwner::Account(_) if name.len() > NAME_BYTES_MAX => {
-                    report.record_omitted(&owner, "accounts: its address is too long for the name of a file");
-                }
-                TransferOwner::Account(_) => self.write_file(&folder.join(name), &host, |writer| {
-                    self.write_owner(spool, &owner, &host, Some(writer), report)
-                })?,
-                _ => self.write_owner(spool, &owner, &host, None, report)?,
+            let Some(jid) = self.account_address(spool, &owner, &mut new_names, report)? else { continue };
+            let name = format!("{jid}.xml");
+            if name.len() > NAME_BYTES_MAX {
+                report.record_omitted(&owner, "accounts: its address is too long for the name of a file");
+                continue;
             }
+            self.write_file(&folder.join(name), &host, |writer| {
+                self.write_account(spool, &owner, &jid, &host, writer, report)
+            })?;
         }
         let stores = r#""accounts", "roster", "vcard", "private", "archive-archive", "pep-pubsub""#;
         let configuration = format!(
@@ -72,7 +82,7 @@ impl ExportTarget {
     }
 
     /// True if the server loads this record of an account.
-    pub(super) fn can_load(self, record: &TransferRecord) -> bool {
+    fn can_load(self, record: &TransferRecord) -> bool {
         match record {
             TransferRecord::Contact(_)
             | TransferRecord::Request { .. }
@@ -103,23 +113,55 @@ impl ExportTarget {
         out.flush().map_err(MigrationError::for_file(path))
     }
 
-    /// Writes an account. Any other owner is only named.
-    fn write_owner(
+    /// Returns the address that an account has at the server. `None` if the server cannot load this owner. `new_names`
+    /// has the addresses that earlier accounts got instead of their own.
+    fn account_address(
         self,
         spool: &ImportSpool,
         owner: &TransferOwner,
-        host: &[String],
-        writer: Option<&mut PieWriter<'_>>,
+        new_names: &mut BTreeSet<String>,
         report: &mut MigrationReport,
-    ) -> Result {
-        let (TransferOwner::Account(jid), Some(writer)) = (owner, writer) else {
+    ) -> Result<Option<String>> {
+        let TransferOwner::Account(jid) = owner else {
             report.record_omitted(
                 owner,
                 "rooms, groups, nodes of services and reserved names: the other server loads none",
             );
-            return Ok(());
+            return Ok(None);
         };
-        let account = self.summarize(spool, owner, report)?;
+        let Some(prepared) = self.prepare_address(jid) else {
+            report.record_omitted(owner, &format!("accounts: {REFUSED_ADDRESS}"));
+            return Ok(None);
+        };
+        if prepared == *jid {
+            return Ok(Some(prepared));
+        }
+        let name = format!("{jid} as {prepared}");
+        let namesake = TransferOwner::Account(prepared.clone());
+        if !spool.rows(&namesake, &(0..=rank::FILES))?.is_empty() || new_names.contains(&prepared) {
+            report.record_omitted(
+                name,
+                "accounts: the other server spells its name like that of another account",
+            );
+            return Ok(None);
+        }
+        report.record_changed(name, "accounts: the other server spells its name differently");
+        new_names.insert(prepared.clone());
+        Ok(Some(prepared))
+    }
+
+    /// Writes an account, which gets the address `jid`.
+    fn write_account(
+        self,
+        spool: &ImportSpool,
+        owner: &TransferOwner,
+        jid: &str,
+        host: &[String],
+        writer: &mut PieWriter<'_>,
+        report: &mut MigrationReport,
+    ) -> Result {
+        let selected = ImportSpool::new()?;
+        let account = self.select_records(spool, owner, &selected, report)?;
         let user = [host, &[tag("user", &[("name", jid.split('@').next())])]].concat();
         writer.enter(&user)?;
         writer.write_line(&keys(HASH, &self.password(owner, &account, report)))?;
@@ -129,7 +171,7 @@ impl ExportTarget {
             writer
                 .write_line(&(tag("item", &[("jid", Some(jid)), ("subscription", Some("none"))]) + "/>"))?;
         }
-        writer.write_owner(spool, owner, &user)?;
+        writer.write_owner(&selected, owner, &user)?;
         // Its migrator fails for an account without this element.
         if self == Self::Prosody {
             writer.enter(&[&user[..], &[within("archive", ARCHIVE)]].concat())?;
@@ -137,23 +179,19 @@ impl ExportTarget {
         Ok(())
     }
 
-    /// Counts the records of an account that the server loads, and names the others.
-    fn summarize(
+    /// Copies the records of an account that the server loads to `selected`, and reports the others.
+    fn select_records(
         self,
         spool: &ImportSpool,
         owner: &TransferOwner,
+        selected: &ImportSpool,
         report: &mut MigrationReport,
     ) -> Result<AccountSummary> {
         let mut account = AccountSummary::default();
+        let mut legacy_forms = LegacyForms::default();
         report.count_owner(owner);
         let is_card_replaced = spool.is_card_replaced(owner)?;
         spool.for_each_piece(owner, 0..=rank::FILES, |record| {
-            let mut note = |kind, is_loaded| match is_loaded {
-                true => report.count(kind, 1),
-                false => {
-                    report.record_omitted(owner, &format!("{kind}: the other server does not load them"))
-                }
-            };
             match record {
                 TransferRecord::Credentials(mut credentials) => account.keys = credentials.keys.remove(HASH),
                 TransferRecord::Disabled { .. } => account.is_disabled = true,
@@ -162,30 +200,98 @@ impl ExportTarget {
                     "outdated vCards: a vCard4 has replaced them, and the other server would publish them",
                 ),
                 TransferRecord::CardIsReplaced => {}
-                TransferRecord::Contact(contact) => {
-                    account.has_contacts = true;
-                    note("contacts", true);
-                    if contact.is_approved {
-                        note("approvals in advance", false);
+                record => {
+                    if self == Self::Ejabberd && legacy_forms.collect(&record) {
+                        return Ok(());
                     }
-                    if contact.asks && self == Self::Ejabberd {
-                        note("own contact requests", false);
-                    }
-                }
-                TransferRecord::Message(message) => {
-                    if message.is_archived {
-                        note("archived messages", self == Self::Prosody);
-                    }
-                    if message.is_waiting {
-                        note("waiting messages", self == Self::Ejabberd);
+                    let Some(record) = self.prepare_record(owner, record, report) else { return Ok(()) };
+                    account.has_contacts |= matches!(record, TransferRecord::Contact(_));
+                    self.report_record(owner, &record, report);
+                    if self.can_load(&record) {
+                        selected.add(owner, selected.added(), record)?;
                     }
                 }
-                record if self.can_load(&record) => report.count_piece(owner, &record),
-                record => note(MigrationReport::kind(owner, &record), false),
             }
             Ok::<_, MigrationError>(())
         })?;
+        for record in legacy_forms.into_records(owner, report) {
+            report.count_piece(owner, &record);
+            selected.add(owner, 0, record)?;
+        }
         Ok(account)
+    }
+
+    /// Returns a record with addresses that the server accepts. Reports the addresses that it refuses.
+    fn prepare_record(
+        self,
+        owner: &TransferOwner,
+        mut record: TransferRecord,
+        report: &mut MigrationReport,
+    ) -> Option<TransferRecord> {
+        if !self.can_load(&record) {
+            return Some(record);
+        }
+        let kind = match record {
+            TransferRecord::Message(_) => "waiting messages",
+            _ => MigrationReport::kind(owner, &record),
+        };
+        let mut accept = |prepared: Option<String>, name: &str| {
+            if prepared.is_none() {
+                let name = format!("{owner} {name:.200}");
+                report.record_omitted(name.trim_end(), &format!("{kind}: {REFUSED_ADDRESS}"));
+            }
+            prepared
+        };
+        match &mut record {
+            TransferRecord::Contact(TransferContact { jid, .. })
+            | TransferRecord::Affiliation { jid, .. }
+            | TransferRecord::Subscription { jid, .. } => *jid = accept(self.prepare_address(jid), jid)?,
+            TransferRecord::Request { jid, xml } => {
+                *jid = accept(self.prepare_address(jid), jid)?;
+                *xml = accept(self.prepare_stanza(xml), jid)?;
+            }
+            TransferRecord::Blocked(jids) => {
+                *jids = jids.iter().filter_map(|jid| accept(self.prepare_address(jid), jid)).collect();
+                if jids.is_empty() {
+                    return None;
+                }
+            }
+            // Prosody does not check the addresses in an archive.
+            TransferRecord::Message(message) if self == Self::Ejabberd => {
+                message.xml = accept(self.prepare_stanza(&message.xml), "")?;
+            }
+            _ => {}
+        }
+        Some(record)
+    }
+
+    /// Counts the parts of a record that the server loads, and reports the others.
+    fn report_record(self, owner: &TransferOwner, record: &TransferRecord, report: &mut MigrationReport) {
+        let mut note = |kind, is_loaded| match is_loaded {
+            true => report.count(kind, 1),
+            false => report.record_omitted(owner, &format!("{kind}: the other server does not load them")),
+        };
+        match record {
+            TransferRecord::Contact(contact) => {
+                note("contacts", true);
+                if contact.is_approved {
+                    note("approvals in advance", false);
+                }
+                if contact.asks && self == Self::Ejabberd {
+                    note("own contact requests", false);
+                }
+            }
+            TransferRecord::Message(message) => {
+                if message.is_archived {
+                    note("archived messages", self == Self::Prosody);
+                }
+                if message.is_waiting {
+                    note("waiting messages", self == Self::Ejabberd);
+                }
+            }
+            _ if self.can_load(record) => report.count_piece(owner, record),
+            _ => note(MigrationReport::kind(owner, record), false),
+        }
     }
 
     /// The keys to write. Neither server loads a ban, or an account without keys. Such an account gets keys that no

@@ -52,7 +52,7 @@ pub(super) fn host_tags(domain: &str) -> [String; 2] {
 pub(super) struct PieWriter<'a> {
     out: &'a mut dyn Write,
     path: &'a Path,
-    /// The other server that is to load it. It gets only the records that it reads.
+    /// The other server that is to load it. Its spool has only the records that it reads.
     target: Option<ExportTarget>,
     /// The start tags of the open elements, without their `>`.
     open: Vec<String>,
@@ -100,9 +100,7 @@ impl<'a> PieWriter<'a> {
         let target = self.target;
         let mut pass = |ranks, to_xml: &dyn Fn(&TransferRecord) -> Option<NestedXml>| {
             spool.for_each_piece(owner, ranks, |record| {
-                let loaded =
-                    Some(&record).filter(|record| target.is_none_or(|target| target.can_load(record)));
-                let Some((tags, xml)) = loaded.and_then(to_xml) else { return Ok(()) };
+                let Some((tags, xml)) = to_xml(&record) else { return Ok(()) };
                 self.enter(&[around, &tags].concat())?;
                 self.write_line(&xml)
             })
@@ -122,10 +120,7 @@ impl<'a> PieWriter<'a> {
             }
             record => matches!(record, TransferRecord::Item(_)).then(|| piece_xml(record)),
         })?;
-        // Another server would show a replaced card to everybody, as the current one.
-        let omits_card = target.is_some() && spool.is_card_replaced(owner)?;
         pass(rank::NODES + 1..=rank::MESSAGES, &|record| match record {
-            TransferRecord::Card(_) if omits_card => None,
             TransferRecord::Message(_) if target == Some(ExportTarget::Prosody) => None,
             TransferRecord::Message(message) => {
                 message.is_waiting.then(|| waiting(message, jid, owner.domain()))

@@ -1,9 +1,9 @@
 //! Exports for Prosody and ejabberd. `scripts/test.d/migration` loads them into the real servers.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use stentor_import::{ExportTarget, ImportSpool, MigrationReport};
-use stentor_transfer::TransferOwner;
+use stentor_transfer::{TransferContact, TransferOwner};
 
 /// Writes two accounts with the same password, of which `b` is disabled, and a room. Returns the files by their names.
 fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationReport) {
@@ -13,9 +13,7 @@ fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationRe
     let password = json!({ "credentials": { "keys": { "SHA-1": sha1, "SHA-256": keys("MjU2") } } });
     let message = json!({ "message": { "id": "1", "at": 1, "xml": "<message/>", "is_archived": true,
         "is_waiting": true, "is_author_hidden": false } });
-    let account = |name| TransferOwner::Account(format!("{name}@h"));
-    let spool = ImportSpool::new().unwrap();
-    for (owner, piece) in [
+    let records = vec![
         (account("a"), password.clone()),
         (account("a"), message),
         (account("a"), json!({ "blocked": ["c@h"] })),
@@ -26,7 +24,21 @@ fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationRe
         (account("b"), json!("card_is_replaced")),
         (account("b"), json!({ "disabled": {} })),
         (TransferOwner::Room("r@rooms.h".into()), json!({ "occupant_key": "k" })),
-    ] {
+    ];
+    export_records(export_target, records)
+}
+
+fn account(name: &str) -> TransferOwner {
+    TransferOwner::Account(format!("{name}@h"))
+}
+
+/// Writes these records. Returns the files by their names.
+fn export_records(
+    export_target: ExportTarget,
+    records: Vec<(TransferOwner, Value)>,
+) -> (BTreeMap<String, String>, MigrationReport) {
+    let spool = ImportSpool::new().unwrap();
+    for (owner, piece) in records {
         spool.add(&owner, 0, serde_json::from_value(piece).unwrap()).unwrap();
     }
     let folder = tempfile::tempdir().unwrap();
@@ -74,4 +86,84 @@ fn ejabberd_gets_only_users_with_one_key() {
     }
     assert_eq!(left_out(&report), ["archived messages", "outdated vCards", "rooms"]);
     assert_eq!((report.counts["accounts"], report.counts["passwords"]), (2, 1));
+}
+
+#[test]
+fn ejabberd_gets_no_address_that_it_refuses() {
+    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    let message = |from: &str, body: &str| {
+        let xml = format!("<message from='{from}' to='a@h/📱'><body>{body}</body></message>");
+        json!({ "message": { "at": 1, "xml": xml, "is_archived": false, "is_waiting": true,
+            "is_author_hidden": false } })
+    };
+    let records = vec![
+        (account("a"), contact("محمد1@x")),
+        (account("a"), contact("محمد@x")),
+        (account("a"), json!({ "request": { "jid": "😀@x", "xml": "<presence type='subscribe'/>" } })),
+        (account("a"), json!({ "blocked": ["spam@x", "room@x/علي 2"] })),
+        (account("a"), message("b@x/📱", "kept")),
+        (account("a"), message("😀@x", "refused")),
+        (account("علي1"), contact("a@h")),
+    ];
+    let (files, report) = export_records(ExportTarget::Ejabberd, records);
+    let xml = &files["export.xml"];
+    for part in ["jid='محمد@x'", "value='spam@x'", "from='b@x' to='a@h'><body>kept<"] {
+        assert!(xml.contains(part), "{part}: {xml}");
+    }
+    for part in ["محمد1", "علي", "😀", "📱", "refused"] {
+        assert!(!xml.contains(part), "{part}: {xml}");
+    }
+    let kinds = ["accounts", "blocked addresses", "contact requests", "contacts", "waiting messages"];
+    assert_eq!(left_out(&report), kinds);
+}
+
+#[test]
+fn prosody_gets_names_in_its_own_spelling() {
+    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    let records = vec![
+        (account("straße"), contact("😀@x")),
+        (account("gross"), contact("straße@h")),
+        (account("groß"), contact("a@x")),
+    ];
+    let (files, report) = export_records(ExportTarget::Prosody, records);
+    assert_eq!(Vec::from_iter(files.keys()), ["gross@h.xml", "migrator.cfg.lua", "strasse@h.xml"]);
+    assert!(files["strasse@h.xml"].contains("name='strasse'") && files["strasse@h.xml"].contains("😀@x"));
+    assert!(files["gross@h.xml"].contains("jid='strasse@h'"));
+    let omitted = Vec::from_iter(report.left_out.values().flat_map(|finding| &finding.names));
+    assert_eq!(omitted, ["groß@h as gross@h"]);
+}
+
+#[test]
+fn ejabberd_gets_public_avatars_and_bookmarks_in_their_legacy_forms() {
+    let item =
+        |node: &str, id: &str, xml: &str| json!({ "item": { "node": node, "id": id, "at": 1, "xml": xml } });
+    let mut records = Vec::new();
+    for (name, access_model, picture) in [("a", "open", "T1BFTg=="), ("b", "presence", "SElERQ==")] {
+        let data = format!("<data xmlns='urn:xmpp:avatar:data'>{picture}</data>");
+        let metadata =
+            "<metadata xmlns='urn:xmpp:avatar:metadata'><info id='1' type='image/gif'/></metadata>";
+        for (node, xml) in [("urn:xmpp:avatar:data", data.as_str()), ("urn:xmpp:avatar:metadata", metadata)] {
+            let fields = json!({ "pubsub#access_model": [access_model] });
+            records.push((account(name), json!({ "settings": { "node": node, "fields": fields } })));
+            records.push((account(name), item(node, "1", xml)));
+        }
+    }
+    let card = "<vCard xmlns='vcard-temp'><FN>A</FN><LOGO><BINVAL>!</BINVAL></LOGO></vCard>";
+    let bookmark = "<conference xmlns='urn:xmpp:bookmarks:1' autojoin='true'/>";
+    records.extend([
+        (account("a"), json!({ "card": card })),
+        (account("a"), json!({ "private": "<storage xmlns='storage:bookmarks'><url url='u'/></storage>" })),
+        (account("a"), item("urn:xmpp:bookmarks:1", "r@x", bookmark)),
+    ]);
+    let (files, report) = export_records(ExportTarget::Ejabberd, records);
+    let parts = [
+        ("<FN>A</FN><PHOTO><TYPE>image/gif</TYPE><BINVAL>T1BFTg==<", 1),
+        ("SElERQ==", 0),
+        ("<storage", 1),
+        ("<url url='u'/><conference jid='r@x' autojoin='true'/>", 1),
+    ];
+    for (part, count) in parts {
+        assert_eq!(files["export.xml"].matches(part).count(), count, "{part}: {files:?}");
+    }
+    assert_eq!(left_out(&report), ["avatars", "personal nodes", "pictures and sounds of vCards"]);
 }
