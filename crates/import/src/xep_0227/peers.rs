@@ -44,7 +44,8 @@ impl ExportTarget {
         folder: &Path,
         report: &mut MigrationReport,
     ) -> Result {
-        let host = host_tags(domain);
+        let domain = self.prepare_address(domain).unwrap_or_else(|| domain.to_owned());
+        let host = host_tags(&domain);
         let mut owners = std::iter::successors(spool.owner_after(None).transpose(), |last| {
             spool.owner_after(Some(last.as_ref().ok()?)).transpose()
         });
