@@ -104,7 +104,8 @@ impl ServiceNode {
             }
             // A local account decides itself whether it has room. An unreachable server must not stop the node.
             let is_remote = matches!(target, EntityKey::Domain(_));
-            let is_left_out = is_remote && self.delivery.is_full(&outbox, &target);
+            // The event for all is the node's deletion. No later notification could report that it was left out.
+            let is_left_out = is_remote && !is_for_all && self.delivery.is_full(&outbox, &target);
             if is_remote && is_left_out != subscription.has_gap {
                 gaps.push((jid.clone(), is_left_out));
             }

@@ -57,8 +57,8 @@ fn notification_after_gap_reports_it() {
     assert_gap_reported_once(&mut scenario);
 }
 
-#[test]
-fn remote_subscriber_is_notified_of_gap() {
+/// More items were published than may wait for the subscriber's server, which is unreachable.
+fn with_remote_gap() -> Scenario {
     let mut scenario = Scenario::federated(&[HAMLET]);
     creates_at(&mut scenario, SERVICE, &[("notification_type", "normal")]);
     let subscribe =
@@ -69,6 +69,22 @@ fn remote_subscriber_is_notified_of_gap() {
     for number in 0..550 {
         publishes(&mut scenario, HAMLET, &number.to_string(), "a");
     }
+    scenario
+}
+
+#[test]
+fn remote_subscriber_with_a_full_queue_is_notified_of_deletion() {
+    let mut scenario = with_remote_gap();
+    set(&mut scenario, HAMLET, "#owner", &format!("<delete node='{NODE}'/>"));
+    scenario.reaches("there.example");
+    let batches = std::iter::repeat_with(|| scenario.sent_to_remote()).take_while(|batch| !batch.is_empty());
+    let deletion = batches.flatten().find(|stanza| stanza.contains("<delete ")).expect("the deletion");
+    assert!(deletion.contains("were skipped"), "{deletion}");
+}
+
+#[test]
+fn remote_subscriber_is_notified_of_gap() {
+    let mut scenario = with_remote_gap();
     scenario.reaches("there.example");
     while !scenario.sent_to_remote().is_empty() {}
     for (id, reports_gap) in [("x", true), ("y", false)] {
