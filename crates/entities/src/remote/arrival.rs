@@ -5,7 +5,7 @@ use crate::stanza::xep_0334_hints;
 use crate::user::{is_for_operator, strip_forged};
 use crate::{Hosts, RouteTarget, protocol};
 use stentor_engine::EntityKey;
-use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaKind};
+use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaCondition, StanzaKind};
 
 /// How to handle a stanza from another server.
 #[derive(Debug)]
@@ -32,7 +32,9 @@ impl Hosts {
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         let key = match self.resolve(&to) {
             // The entity of the other server sends pings in the name of each served domain, also of rooms and components.
-            _ if is_response && is_ping_response(&stanza) => EntityKey::Domain(from.to_bare().to_domain()),
+            _ if is_response && is_ping_response(&stanza) && !self.is_passed_to_other_server(&from, &to) => {
+                EntityKey::Domain(from.to_bare().to_domain())
+            }
             RouteTarget::Entity(key) => self.handler_key(&stanza, key),
             RouteTarget::Server if is_for_operator(&stanza) => EntityKey::User(to.to_bare()),
             // The server's other requests are about delegated namespaces. The domain's entity drops any other response.
@@ -61,6 +63,14 @@ impl Hosts {
         } else {
             InboundRoute::Deliver(key, stanza)
         }
+    }
+
+    /// True for a stanza from a federated component to another server. If that server runs Stentor too, its pings have
+    /// the same ids as those of this server.
+    fn is_passed_to_other_server(&self, from: &Jid, to: &Jid) -> bool {
+        self.components.get(from.domain()).is_some_and(|component| component.is_federated)
+            && !self.components.contains_key(to.domain())
+            && matches!(self.entity_of(to), Some(EntityKey::Domain(_)))
     }
 
     /// Routes the error for a stanza that no entity gets. If the stanza is a message that would have been stored, the

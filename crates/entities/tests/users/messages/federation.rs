@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::PeerEvent;
-use stentor_entities::FederationConfig;
+use stentor_entities::{ComponentConfig, ComponentPrivileges, FederationConfig};
 
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";
@@ -168,4 +168,21 @@ fn message_that_waits_twice_has_only_its_first_delay() {
         scenario.reaches(THERE);
         assert_one_delay(&scenario.sent_to_remote(), expected);
     }
+}
+
+/// The other server counts its messages as delivered only when it gets this response.
+#[test]
+fn response_of_a_component_to_a_ping_reaches_the_other_server() {
+    let mut scenario = Scenario::federated(&[]);
+    let component = ComponentConfig {
+        host: "a.example".into(),
+        is_federated: true,
+        privileges: ComponentPrivileges::default(),
+        connections_max: 1,
+    };
+    scenario.hosts_mut().components.insert("irc.a.example".into(), component);
+    scenario.arrives(&format!("<iq type='result' id='s2s-ping-1-1' from='irc.a.example' to='{THERE}'/>"));
+    scenario.reaches(THERE);
+    let sent = scenario.sent_to_remote().concat();
+    assert!(sent.contains("id='s2s-ping-1-1'"), "{sent}");
 }
