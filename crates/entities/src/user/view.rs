@@ -222,6 +222,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.send(self.now, origin, message, self.out.effects)
     }
 
+    /// Sends a component's request to another entity, in the account's name.
+    pub(crate) fn send_component_request(&mut self, request: Stanza) -> Result<(), StanzaError> {
+        self.user.send_component_request(request, self.out.effects)
+    }
+
     /// Sends a stanza to a client. It is dropped when the stream ends.
     pub(crate) fn deliver(&mut self, client: usize, stanza: &Stanza) {
         self.user.reply(client, stanza, self.out.effects);

@@ -192,17 +192,18 @@ impl PrivilegeView<'_> {
         let original_id = inner.id().unwrap_or_default().to_owned();
         let outer = request.stanza.clone();
         let deadline = request.now.monotonic + RESPONSE_TIMEOUT;
-        self.pending.push(PendingPrivilegedIq { id: id.clone(), original_id, outer, deadline });
         inner.set_id(Some(&id));
+        self.pending.push(PendingPrivilegedIq { id, original_id, outer, deadline });
         inner.set_from(Some(self.jid().to_jid()));
         let to = inner.to().cloned().unwrap_or_else(|| self.jid().to_jid());
         let is_here = to.as_str() == self.jid().as_str() || self.hosts().resolve(&to) == RouteTarget::Server;
-        inner.set_to(Some(to.clone()));
+        inner.set_to(Some(to));
         // The response is sent to the account's address, wherever it comes from.
         if is_here {
             self.handle_iq(RequestOrigin::Component, IqTarget::for_own_request(&inner, self.hosts()), &inner);
-        } else {
-            self.send_copy(&inner, to);
+        } else if let Err(error) = self.send_component_request(inner) {
+            self.pending.pop();
+            return Err(error);
         }
         Ok(HandlerResponse::Deferred)
     }

@@ -1,5 +1,5 @@
-//! Requests that an operator or a backend sends in the name of an account or a host. They get the response that a
-//! client would get.
+//! Requests that an operator, a backend or a component sends in the name of an account or a host. They get the response
+//! that a client would get.
 
 use crate::pubsub::model::action_element;
 use crate::user::User;
@@ -27,9 +27,7 @@ impl User {
         let is_own = to.as_str() == self.jid.as_str();
         // A disabled account's data can still be changed, but it sends nothing.
         let is_sending = !is_own && self.jid.local().is_some() && !self.is_node_management(&request);
-        let stopped = if is_sending { self.status().check_active().err() } else { None };
-        let refusal =
-            stopped.map(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()));
+        let refusal = if is_sending { self.check_may_send().err() } else { None };
         let refusal = refusal.or(protocol::strip(&mut request).err().map(Into::into));
         let refusal = match (
             refusal.or_else(|| self.check_guards(StanzaDirection::Sent, &request)),
@@ -57,6 +55,28 @@ impl User {
             request_id,
             request.error_reply(refusal).map_or(CommandReply::Failed, CommandReply::Response),
         );
+    }
+
+    /// Forwards a component's request to the entity that would handle it for a client. The request has its addresses.
+    pub(crate) fn send_component_request(
+        &self,
+        request: Stanza,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaError> {
+        self.check_may_send()?;
+        if let Some(error) = self.check_guards(StanzaDirection::Sent, &request) {
+            return Err(error);
+        }
+        let target = request.to().and_then(|to| self.hosts.entity_of(to));
+        let target = target.ok_or(StanzaCondition::RemoteServerNotFound)?;
+        effects.send(self.hosts.handler_key(&request, target), EntityEvent::Relay(request));
+        Ok(())
+    }
+
+    /// Fails if the account is disabled or removed, or if its domain is closed.
+    fn check_may_send(&self) -> Result<(), StanzaError> {
+        let active = self.status().check_active();
+        active.map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))
     }
 
     /// True if a request to a PubSub service of this server only reads, or creates or deletes a node or a subscription.

@@ -155,6 +155,43 @@ fn invalid_privileged_iqs_are_forbidden() {
     }
 }
 
+/// The component sends a PubSub request in Alice's name. Returns what the component receives.
+fn sends_pubsub_request(scenario: &mut Scenario, to: &str, action: &str) -> String {
+    scenario.sent_to_components();
+    scenario.arrives(&format!(
+        "<iq type='set' id='1' from='irc.a.example' to='{ALICE}'><privileged_iq xmlns='urn:xmpp:privilege:2'>\
+         <iq xmlns='jabber:client' type='set' id='2' to='{to}'>\
+         <pubsub xmlns='http://jabber.org/protocol/pubsub'>{action}</pubsub></iq></privileged_iq></iq>"
+    ));
+    scenario.sent_to_components().concat()
+}
+
+#[test]
+fn component_publishes_at_the_pubsub_service_for_an_active_user() {
+    let publish = "<publish node='n'><item><a xmlns='a'/></item></publish>";
+    let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
+    scenario.component_connects();
+    for action in ["<create node='n'/>", publish] {
+        let got = sends_pubsub_request(&mut scenario, "pubsub.a.example", action);
+        assert!(got.contains("type='result'") && !got.contains("type='error'"), "{action}: {got}");
+    }
+
+    let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
+    let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
+    scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
+    let got = sends_pubsub_request(&mut scenario, "pubsub.a.example", publish);
+    assert!(got.contains("<not-allowed"), "{got}");
+}
+
+/// RFC 6120 8.2.3: a request gets a response.
+#[test]
+fn request_on_behalf_of_a_user_fails_without_a_route() {
+    let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
+    scenario.component_connects();
+    let got = sends_pubsub_request(&mut scenario, "pubsub.there.example", "<create node='n'/>");
+    assert!(got.contains("<remote-server-not-found"), "{got}");
+}
+
 #[test]
 fn unanswered_requests_on_behalf_of_a_user_make_room_for_new_ones() {
     let request = format!(
