@@ -55,10 +55,10 @@ pub(super) const TRACKED_PRESENCES_MAX: usize = 100_000;
 pub(super) const OUTGOING_QUEUE_MAX: usize = 20_000;
 /// The maximum number of unreachable domains that are remembered for administrators. More would not help them.
 pub(super) const UNREACHABLE_MAX: usize = 100;
-/// The maximum number of domains whose permanent failure is remembered. Others notice a change of the settings only when
-/// their pause ends.
-pub(super) const REFUSED_MAX: usize = 10_000;
-/// How long a permanent failure is remembered. It is longer than the pause of the domain's entity.
-pub(super) const REFUSED_TTL: Duration = Duration::from_secs(120);
+/// The maximum number of disconnects that are remembered. The domains of older ones notice a change of the settings only
+/// when their pause ends.
+pub(super) const DISCONNECTS_MAX: usize = 10_000;
+/// How long a disconnect is remembered. It is longer than the longest pause of the domain's entity.
+pub(super) const DISCONNECTS_TTL: Duration = Duration::from_secs(420);
 /// How long an unreachable domain is remembered after the last connection attempt.
 pub(super) const UNREACHABLE_TTL: Duration = Duration::from_secs(3_600);

@@ -7,6 +7,7 @@ mod certificate;
 mod component_presence;
 mod components;
 mod connect;
+mod disconnected;
 mod failure;
 mod file_cache;
 mod inbound_stanzas;
@@ -16,7 +17,6 @@ mod limits;
 mod mailbox;
 mod outgoing;
 mod rates;
-mod refused;
 mod registry;
 mod resolve;
 mod socket;
@@ -83,7 +83,7 @@ pub struct FederationManager {
     connections: S2sRegistry,
     rates: DomainRateLimits,
     unreachable: unreachable::UnreachableDomains,
-    refused: refused::RefusedDomains,
+    disconnected: disconnected::DisconnectedDomains,
 }
 
 impl FederationManager {
@@ -106,7 +106,7 @@ impl FederationManager {
             connections: S2sRegistry::default(),
             rates,
             unreachable: unreachable::UnreachableDomains::default(),
-            refused: refused::RefusedDomains::default(),
+            disconnected: disconnected::DisconnectedDomains::default(),
         }
     }
 

@@ -12,7 +12,7 @@ use super::rates::DomainRateLimit;
 use super::registry::S2sRegistration;
 use super::trust::PeerTrust;
 use std::sync::Arc;
-use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
+use stentor_engine::{PeerConnectionId, PeerEvent};
 use stentor_runtime::RemoteDomainHandle;
 use stentor_stream::server::{InitiatingAction, PeerRejection, PeerStreamProgress, StreamPurpose};
 use stentor_xmpp::{
@@ -73,9 +73,7 @@ pub(super) async fn run(
             error.to_disconnect(false)
         }
     };
-    if matches!(disconnect, PeerDisconnect::PermanentFailure(_)) {
-        federation.refused.record(&to, Instant::now().into_std());
-    }
+    federation.disconnected.record(&to, Instant::now().into_std());
     federation.remove_link(handle.domain(), link);
     handle.notify(PeerEvent::Disconnected(link, disconnect));
 }

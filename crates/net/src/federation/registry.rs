@@ -163,7 +163,7 @@ impl FederationManager {
         }
         let mut changed: BTreeSet<Box<str>> =
             before.domains.keys().chain(rules.domains.keys()).cloned().collect();
-        changed.extend(self.refused.list());
+        changed.extend(self.disconnected.list());
         changed.extend(self.connections().into_iter().flat_map(|connection| connection.domains));
         changed.retain(|domain| before.for_domain(domain) != rules.for_domain(domain));
         let routed = previous.targets.keys().chain(settings.targets.keys());
@@ -176,7 +176,7 @@ impl FederationManager {
     }
 
     /// Replaces the certificates. If the trusted CAs have changed, connections that relied on a removed CA end at once,
-    /// and domains that were refused are tried again.
+    /// and domains that could not be reached are tried again.
     pub fn replace_tls(&self, tls: S2sTlsConfig) {
         let tls = Arc::new(tls);
         let previous = self.tls.swap(Arc::clone(&tls));
@@ -184,7 +184,7 @@ impl FederationManager {
             return;
         }
         self.trust_changes.send_replace(());
-        for domain in self.refused.list() {
+        for domain in self.disconnected.list() {
             self.report_reachable(&domain);
         }
     }

@@ -109,3 +109,20 @@ fn reload_changes_the_rate_of_a_connected_server() {
     fixture.reload(&with(&fixture.text, "federation.bytes_per_second_max", "1_000"));
     assert!(many_messages_arrive_late(&fixture));
 }
+
+#[test]
+fn block_returns_the_messages_that_are_queued_for_a_subdomain() {
+    const SUBDOMAIN: &str = "gateway.capulet.example";
+    let fixture = ReloadFixture::start();
+    let text = with(&fixture.text, "federation.servers", &format!("{{ '{SUBDOMAIN}' = 'CLOSED' }}"));
+    fixture.reload(&text);
+    fixture.server.allow_loaded(SUBDOMAIN);
+    let mut romeo = fixture.romeo();
+    romeo.send(&format!("<message type='chat' to='nurse@{SUBDOMAIN}'><body>Hi</body></message>"));
+    // After these failures, the next attempt is minutes away.
+    for _ in 0..5 {
+        assert!(!fixture.server.command(&["s2s", "connect", SUBDOMAIN]).status.success());
+    }
+    fixture.reload(&with(&text, "federation.blocked", "['capulet.example']"));
+    romeo.read_until("<policy-violation");
+}
