@@ -171,13 +171,14 @@ impl User {
         let ReceivedStanza { now, stanza, .. } = received;
         self.on_reflection(now, stanza, effects);
         self.on_leave_presence(stanza);
-        if self.rooms.remote_occupants.is_empty() {
-            return FilterStep::Continue;
-        }
         let Some(from) = stanza.from() else { return FilterStep::Continue };
-        if stanza.kind() == StanzaKind::Message && ConnectionLossNotice::is_in(stanza) {
+        // This notice can also arrive after the last client has left its remote rooms.
+        if stanza.kind() == StanzaKind::Message && from.local().is_none() && ConnectionLossNotice::is_in(stanza) {
             self.recheck_remote_rooms(now, Some(from.domain()), effects);
             return FilterStep::CONSUMED;
+        }
+        if self.rooms.remote_occupants.is_empty() {
+            return FilterStep::Continue;
         }
         let Some(client) = stanza.to().and_then(Jid::to_full) else { return FilterStep::Continue };
         let room = from.to_bare();

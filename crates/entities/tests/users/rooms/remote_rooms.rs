@@ -87,6 +87,18 @@ fn client_learns_that_rejoining_failed() {
 }
 
 #[test]
+fn client_that_has_left_notices_nothing_of_an_outage() {
+    let (mut scenario, link) = entered();
+    scenario.sends(A, &format!("<presence type='unavailable' to='{OCCUPANT_JID}'/>"));
+    scenario.sent_to_remote();
+    scenario.arrives(&format!("<presence type='unavailable' from='{OCCUPANT_JID}' to='{A}'/>"));
+    scenario.advance_time(120);
+    scenario.clear();
+    scenario.peer_event(THERE, PeerEvent::Disconnected(link, PeerDisconnect::Closed));
+    scenario.assert_received(A, &[]);
+}
+
+#[test]
 fn occupant_notices_nothing_after_an_outage() {
     let (mut scenario, link) = entered();
     let id = breaks(&mut scenario, link);
