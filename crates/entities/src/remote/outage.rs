@@ -7,8 +7,9 @@
 //! rooms remove that server's occupants. A component starts anew with each connection, so its occupants are removed at
 //! once.
 
-use super::link::{QueuedStanza, RemoteLink};
-use stentor_engine::Now;
+use super::RemoteDomain;
+use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
+use stentor_engine::{Effects, Now};
 use stentor_xmpp::{PresenceType, StanzaKind};
 
 /// The kind of a pause.
@@ -24,8 +25,14 @@ impl OutageKind {
         if !is_component && link.is_short_outage(now) { Self::Short } else { Self::Long }
     }
 
-    /// Keeps a stanza that was queued when the pause began. Returns it if it has to be rejected.
-    pub(super) fn retain(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
+    /// Removes the queued stanzas that do not wait through such a pause. Returns those that have to be rejected.
+    pub(super) fn prune_queue(self, link: &mut RemoteLink) -> Vec<QueuedStanza> {
+        let queued = link.take_waiting(|_| true);
+        queued.into_iter().filter_map(|queued_stanza| self.retain(link, queued_stanza)).collect()
+    }
+
+    /// Keeps a stanza if it waits through such a pause. Returns it if it has to be rejected.
+    fn retain(self, link: &mut RemoteLink, queued_stanza: QueuedStanza) -> Option<QueuedStanza> {
         if queued_stanza.name.is_none() && !queued_stanza.is_error() && !self.retains_for_room(&queued_stanza)
         {
             return link.buffer_presence(queued_stanza);
@@ -54,5 +61,24 @@ impl OutageKind {
             StanzaKind::Message | StanzaKind::Iq => queued_stanza.is_groupchat(),
         };
         self == Self::Short && is_of_room
+    }
+}
+
+impl RemoteDomain {
+    /// Rejects the stanzas of rooms once an outage has become long. The next attempt to connect can be minutes away.
+    pub(super) fn end_short_outage(&mut self, now: Now, from: &str, effects: &mut Effects) {
+        if self.is_component() {
+            return;
+        }
+        let Some(link) = self.links.get_mut(from) else { return };
+        let RemoteLinkState::Backoff { until, why, .. } = &link.state else { return };
+        // An attempt that is due decides by itself.
+        if *until <= now.monotonic || link.is_short_outage(now) {
+            return;
+        }
+        let why = why.clone();
+        for queued_stanza in OutageKind::Long.prune_queue(link) {
+            self.reject(queued_stanza, why.clone(), effects);
+        }
     }
 }

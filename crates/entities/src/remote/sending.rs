@@ -194,13 +194,9 @@ impl RemoteDomain {
             return;
         }
         link.back_off(now.monotonic, why.clone(), is_permanent, jitter);
-        let taken = link.take_waiting(|_| true).into_iter();
         let refused: Vec<QueuedStanza> = match is_permanent {
-            true => taken.chain(link.take_presence(|_| true)).collect(),
-            false => {
-                let outage = OutageKind::from_link(link, now, is_component);
-                taken.filter_map(|queued_stanza| outage.retain(link, queued_stanza)).collect()
-            }
+            true => link.take_waiting(|_| true).into_iter().chain(link.take_presence(|_| true)).collect(),
+            false => OutageKind::from_link(link, now, is_component).prune_queue(link),
         };
         for queued_stanza in refused {
             let why = match is_permanent {
@@ -228,6 +224,7 @@ impl RemoteDomain {
         for from in pairs {
             if is_timer {
                 self.expire(now, &from, effects);
+                self.end_short_outage(now, &from, effects);
             }
             let due = self.poll_link(now, &from, effects);
             next = next.min(due).or(next).or(due);

@@ -210,7 +210,7 @@ fn unreachable_remote_occupant_is_removed() {
     scenario.peer_event(THERE, lost(link));
     fails_to_connect_for(&mut scenario, 100);
     assert!(!is_out(&mut scenario));
-    fails_to_connect_for(&mut scenario, 200);
+    fails_to_connect_for(&mut scenario, 40);
     assert!(is_out(&mut scenario));
 
     let (mut scenario, link) = room();
