@@ -13,7 +13,8 @@ pub(super) struct DisconnectedDomains(Mutex<VecDeque<(Box<str>, Instant)>>);
 impl DisconnectedDomains {
     pub(super) fn record(&self, domain: &str, now: Instant) {
         let mut disconnects = self.0.lock();
-        let is_expired = |(_, at): &(Box<str>, Instant)| now.saturating_duration_since(*at) >= DISCONNECTS_TTL;
+        let is_expired =
+            |(_, at): &(Box<str>, Instant)| now.saturating_duration_since(*at) >= DISCONNECTS_TTL;
         while disconnects.len() >= DISCONNECTS_MAX || disconnects.front().is_some_and(is_expired) {
             disconnects.pop_front();
         }

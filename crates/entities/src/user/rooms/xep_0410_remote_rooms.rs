@@ -173,7 +173,10 @@ impl User {
         self.on_leave_presence(stanza);
         let Some(from) = stanza.from() else { return FilterStep::Continue };
         // This notice can also arrive after the last client has left its remote rooms.
-        if stanza.kind() == StanzaKind::Message && from.local().is_none() && ConnectionLossNotice::is_in(stanza) {
+        if stanza.kind() == StanzaKind::Message
+            && from.local().is_none()
+            && ConnectionLossNotice::is_in(stanza)
+        {
             self.recheck_remote_rooms(now, Some(from.domain()), effects);
             return FilterStep::CONSUMED;
         }
