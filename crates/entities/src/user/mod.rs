@@ -401,7 +401,10 @@ impl User {
             EntityEvent::KeysDerived(token, credentials) => {
                 self.on_keys_derived(now, token, credentials, effects)
             }
-            EntityEvent::Command(request_id, command) => self.on_command(now, request_id, command, effects),
+            EntityEvent::Command(request_id, command) => {
+                self.settle_after_lost_streams(now, effects);
+                self.on_command(now, request_id, command, effects);
+            }
             EntityEvent::MemberLost { member, was_previous_owner } => {
                 self.recheck_occupant_sessions(was_previous_owner);
                 self.on_member_lost(now, member, was_previous_owner, effects);

@@ -42,6 +42,23 @@ impl User {
         }
     }
 
+    /// Settles the entries that one client has, and that stayed for streams which did not survive a restart. Otherwise
+    /// they would stay open until the next login, and retention would skip them.
+    ///
+    /// This cannot be done while loading, since sessions may still attach. So each command does it: commands wait for
+    /// those sessions, and both the preload and retention send one.
+    pub(crate) fn settle_after_lost_streams(&mut self, now: Now, effects: &mut Effects) {
+        if !self.resources.is_empty() {
+            return;
+        }
+        let settled_before = self.settled.len();
+        self.settle_acknowledged();
+        if self.settled.len() > settled_before {
+            self.write_settled_received(now, effects);
+            self.record_delivered(effects);
+        }
+    }
+
     /// Informs the store if no client is connected and nothing is to be sent. Then this user need not be loaded at start.
     pub(crate) fn record_idle_if_quiet(&mut self, effects: &mut Effects) {
         // Entries that are not settled are retransmitted after a crash. That must happen at once, while their

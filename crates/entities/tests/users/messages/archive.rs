@@ -351,6 +351,24 @@ fn old_messages_are_deleted_except_offline_ones() {
 }
 
 #[test]
+fn delivered_message_expires_after_a_sleeping_stream_is_lost() {
+    const LAPTOP: &str = "alice@a.example/laptop";
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, LAPTOP, BOB]);
+    scenario.enables_sm(ALICE, true);
+    scenario.loses_connection(ALICE);
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>delivered</body></message>");
+    scenario.closes(LAPTOP);
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>waiting</body></message>");
+    scenario.advance_time(15);
+    scenario.restarts();
+    scenario.advance_time(3 * 86_400);
+    scenario.expires();
+    let log = scenario.log(ALICE);
+    assert!(log.len() == 1 && log[0].contains("waiting"), "{log:?}");
+}
+
+#[test]
 fn sleeping_account_has_no_timer() {
     const CAROL: &str = "carol@b.example";
     let mut scenario = Scenario::archiving_for(1);
