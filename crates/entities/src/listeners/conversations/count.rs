@@ -9,7 +9,7 @@ use super::records::ChatRecord;
 use crate::archive::ArchiveIdCipher;
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::conversations::ChatFolder;
-use crate::stanza::notification_filter::{corrected_id, message_notification_kind};
+use crate::stanza::notification_filter::{corrected_id, message_notification_kind, retracted_id, sender_ids};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, LogRow};
 use stentor_xml::Element;
@@ -115,11 +115,10 @@ impl UnreadCounter {
             EntryDirection::Out(_) | EntryDirection::ToSelf(..) => Some(view.jid().clone()),
         };
         let is_own = author.as_ref() == Some(view.jid());
-        let names = [message.id().map(str::to_owned), child_id(message, "origin-id", ns::STANZA_IDS)];
-        let names = || names.iter().flatten();
+        let mut names = sender_ids(message);
         let is_marked = self.marked.contains(&id)
             || entry.alias.as_deref().is_some_and(|alias| self.markers.contains(alias))
-            || !is_own && names().any(|name| self.markers.contains(name));
+            || !is_own && names.iter().any(|name| self.markers.contains(name));
         let is_response = is_own && (is_decline(message) || is_call_response(message));
         if is_marked || entry.is_read || is_response || id.0 <= self.chat.read {
             self.mark_read_up_to(id);
@@ -133,16 +132,18 @@ impl UnreadCounter {
             EntryDirection::Groupchat(by) if !is_own => view.counts(message, by),
             _ => message_notification_kind(message).is_some(),
         };
-        if let Some(retracted) = child_id(message, "retract", ns::RETRACT) {
+        if let Some(retracted) = retracted_id(message) {
             self.changed.insert((author, retracted), None);
         } else if let Some(corrected) = corrected_id(message) {
-            self.changed.entry((author, corrected)).or_insert(Some(id));
+            // Some clients name the last correction instead of the original.
+            names.push(corrected.clone());
+            let latest = self.latest_version(id, author.as_ref(), names);
+            self.changed.insert((author, corrected), latest);
         } else if counts() {
             if is_own {
                 self.mark_read_up_to(id);
             }
-            let change = names().find_map(|name| self.changed.get(&(author.clone(), name.clone())));
-            let Some(shown) = change.copied().unwrap_or(Some(id)) else { return };
+            let Some(shown) = self.latest_version(id, author.as_ref(), names) else { return };
             if self.chat.last == 0 {
                 self.chat.last = id.0;
                 self.chat.at = entry.at;
@@ -150,6 +151,17 @@ impl UnreadCounter {
             }
             self.chat.behind += u64::from(!self.is_read);
         }
+    }
+
+    /// The newest correction that names one of these ids, or else the entry `id` itself. `None` if one was retracted.
+    fn latest_version(&self, id: LogId, author: Option<&BareJid>, names: Vec<String>) -> Option<LogId> {
+        let mut latest = id;
+        for name in names {
+            if let Some(change) = self.changed.get(&(author.cloned(), name)) {
+                latest = latest.max((*change)?);
+            }
+        }
+        Some(latest)
     }
 
     fn mark_read_up_to(&mut self, id: LogId) {

@@ -9,7 +9,7 @@ use crate::archive::aliases;
 use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use crate::protocol::InternalElement;
 use crate::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
-use crate::stanza::notification_filter::corrected_id;
+use crate::stanza::notification_filter::{corrected_id, retracted_id, sender_ids};
 use crate::stored::{self, ROWS_MAX};
 use crate::user::collection::STATE;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive, respond_with};
@@ -42,10 +42,14 @@ impl DeletedRange {
 
 /// A message with its corrections (XEP-0308). Each of them shows the text, so they are deleted together. Some clients
 /// name the last correction instead of the original.
+///
+/// A request for a retraction (XEP-0424) also deletes the retracted message, which would otherwise be shown again. A
+/// request for the message leaves its retraction, since the account's other clients may still need that.
 struct MessageVersions {
     /// The entry that the request names.
     id: LogId,
-    is_correction: bool,
+    /// True if that entry is a correction or a retraction.
+    is_change: bool,
     is_received: bool,
     /// The ids that the sender gave to the versions that are known so far.
     names: BTreeSet<String>,
@@ -53,24 +57,24 @@ struct MessageVersions {
 
 impl MessageVersions {
     fn new(id: LogId, entry: &LogEntry) -> Self {
-        let corrected = corrected_id(&entry.stanza);
-        let is_correction = corrected.is_some();
-        Self { id, is_correction, is_received: is_received(entry), names: corrected.into_iter().collect() }
+        let changed = retracted_id(&entry.stanza).or_else(|| corrected_id(&entry.stanza));
+        let is_change = changed.is_some();
+        Self { id, is_change, is_received: is_received(entry), names: changed.into_iter().collect() }
     }
 
     fn is_of_author(&self, entry: &LogEntry) -> bool {
         is_received(entry) == self.is_received && !entry.stanza.is_error()
     }
 
-    fn has_name(&self, name: Option<&str>) -> bool {
-        name.is_some_and(|name| self.names.contains(name))
+    fn has_any_name(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.names.contains(name))
     }
 
     /// Takes the next older entry. Returns true if it is a version.
     fn add_older(&mut self, entry: &LogEntry) -> bool {
         let corrected = corrected_id(&entry.stanza);
         let is_version = self.is_of_author(entry)
-            && (self.has_name(entry.stanza.id()) || self.has_name(corrected.as_deref()));
+            && (self.has_any_name(&sender_ids(&entry.stanza)) || self.has_any_name(corrected.as_slice()));
         if is_version {
             self.names.extend(corrected);
         }
@@ -79,18 +83,18 @@ impl MessageVersions {
 
     /// Takes the next newer entry. Returns true if it is a version.
     fn add_newer(&mut self, id: LogId, entry: &LogEntry) -> bool {
-        let name = entry.stanza.id();
+        let names = sender_ids(&entry.stanza);
         let is_version = match corrected_id(&entry.stanza) {
             _ if id == self.id || entry.duplicate_of == Some(self.id) => true,
             _ if !self.is_of_author(entry) => return false,
             Some(corrected) => self.names.contains(&corrected),
-            None => self.is_correction && entry.duplicate_of.unwrap_or(id) < self.id && self.has_name(name),
+            None => self.is_change && entry.duplicate_of.unwrap_or(id) < self.id && self.has_any_name(&names),
         };
-        match name {
-            Some(name) if is_version => _ = self.names.insert(name.to_owned()),
-            // The sender uses the id again, so later corrections are of another message.
-            Some(name) if id > self.id => _ = self.names.remove(name),
-            _ => {}
+        if is_version {
+            self.names.extend(names);
+        } else if id > self.id {
+            // The sender uses an id again, so later corrections are of another message.
+            self.names.retain(|name| !names.contains(name));
         }
         is_version
     }
@@ -140,8 +144,8 @@ impl Deletion {
         StoreQuery::LogBetween { contact, after, before, is_backward, limit: BATCH_SIZE }
     }
 
-    /// Reads backward from `before` to the original of a correction, and then deletes from there. `oldest` is the
-    /// oldest version so far.
+    /// Reads backward from `before` to the original of a correction or a retraction, and then deletes from there.
+    /// `oldest` is the oldest version so far.
     fn find_original(mut self, before: LogId, mut oldest: LogId) -> HandlerResult {
         Ok(HandlerResponse::Query(
             vec![self.batch_query(before, true)],
@@ -315,9 +319,9 @@ fn delete_message(id: LogId) -> HandlerResult {
             let is_in_room = user.hosts.is_room_service(peer.domain());
             let with = if is_in_room { peer.clone() } else { peer.to_bare().to_jid() };
             let message = MessageVersions::new(id, entry);
-            let is_correction = message.is_correction;
+            let is_change = message.is_change;
             let deletion = Deletion { with, selection: Selection::Versions(message), deleted: 0 };
-            if is_correction { deletion.find_original(id, id) } else { deletion.delete_versions(id) }
+            if is_change { deletion.find_original(id, id) } else { deletion.delete_versions(id) }
         }),
     ))
 }

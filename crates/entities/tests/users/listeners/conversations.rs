@@ -459,3 +459,16 @@ fn call_is_unread_until_it_is_answered() {
         assert_eq!(chats(&mut scenario), [" 0"], "{response}");
     }
 }
+
+#[test]
+fn correction_or_retraction_may_name_a_correction() {
+    let mut scenario = new_scenario();
+    writes(&mut scenario, BOB, &["b1", "v1"]);
+    for (text, corrected) in [("v2", "v1"), ("v3", "v2")] {
+        let replace = format!("<replace xmlns='urn:xmpp:message-correct:0' id='{corrected}'/>");
+        says(&mut scenario, BOB, text, &format!("{replace}<body>{text}</body>"));
+    }
+    assert_eq!(chats(&mut scenario), ["v3 2"]);
+    says(&mut scenario, BOB, "x", "<retract xmlns='urn:xmpp:message-retract:1' id='v2'/><body>gone</body>");
+    assert_eq!(chats(&mut scenario), ["b1 1"]);
+}

@@ -87,6 +87,35 @@ fn message_is_deleted_with_its_corrections() {
 }
 
 #[test]
+fn correction_that_names_the_origin_id_is_deleted_too() {
+    for named in 0..2 {
+        let mut scenario = new_scenario();
+        let ids = [
+            writes(&mut scenario, BOB, "secret", "<origin-id xmlns='urn:xmpp:sid:0' id='origin'/>"),
+            writes(&mut scenario, BOB, "secret2", "<replace xmlns='urn:xmpp:message-correct:0' id='origin'/>"),
+        ];
+        writes(&mut scenario, BOB, "b1", "");
+        purges(&mut scenario, &format!("<id>{}</id>", ids[named]));
+        assert_eq!(texts(&requests(&mut scenario, ALICE, ARCHIVE)), ["b1"], "{named}");
+    }
+}
+
+#[test]
+fn retracted_message_is_deleted_with_its_retraction() {
+    for (named, expected) in [(0, &["b1", "gone"][..]), (1, &["b1"][..])] {
+        let mut scenario = new_scenario();
+        writes(&mut scenario, BOB, "b1", "");
+        let ids = [
+            writes(&mut scenario, BOB, "secret", ""),
+            writes(&mut scenario, BOB, "gone", "<retract xmlns='urn:xmpp:message-retract:1' id='secret'/>"),
+        ];
+        purges(&mut scenario, &format!("<id>{}</id>", ids[named]));
+        assert_eq!(texts(&requests(&mut scenario, ALICE, ARCHIVE)), expected);
+        assert_eq!(texts(&requests(&mut scenario, ALICE, LIST)), ["b1"]);
+    }
+}
+
+#[test]
 fn other_client_catches_up_from_a_deleted_message() {
     let mut scenario = new_scenario();
     let id = writes(&mut scenario, BOB, "b1", "");
