@@ -70,6 +70,8 @@ pub(crate) enum AccountFact<'a> {
     Deleting,
     /// The person has deleted this entry from the archive.
     Deleted(&'a LogEntry),
+    /// The person has deleted all messages of the chat with this address.
+    ChatDeleted(&'a Jid),
     /// The message of this entry must not reach a client any more. The person or an operator has deleted it.
     Erased(LogId),
     /// The inbox has stored a message, and has delivered it where possible.

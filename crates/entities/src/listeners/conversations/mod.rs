@@ -75,6 +75,7 @@ impl AccountListener for ConversationListener {
             | AccountFact::Stored(..)
             | AccountFact::Deleting
             | AccountFact::Deleted(..)
+            | AccountFact::ChatDeleted(_)
             | AccountFact::Blocked(_)
             | AccountFact::ItemPublished { .. }
             | AccountFact::Subscription(_)
@@ -85,9 +86,10 @@ impl AccountListener for ConversationListener {
             AccountFact::Deleting => view.refresh_now(None),
             AccountFact::Deleted(entry) => {
                 if let Some(chat) = view.chat_of(entry) {
-                    view.record_deletion(chat);
+                    view.record_change(chat);
                 }
             }
+            AccountFact::ChatDeleted(with) => view.unmute_deleted(with.as_str()),
             // The person has read the message, even if its sender cannot be told.
             AccountFact::SendRefused(message) => {
                 if let Some((with, id)) = message.to().zip(count::read_marker_id(message)) {
@@ -226,13 +228,11 @@ impl ConversationView<'_> {
         }
     }
 
-    /// Records that a chat has lost an entry. A muted chat is counted right after the deletion: if it is empty, its mute
-    /// ends, and the next message must notify.
-    fn record_deletion(&mut self, chat: Box<str>) {
-        let is_recorded = self.summary.as_ref().is_some_and(|summary| summary.changed.contains(&chat));
-        let is_urgent = !is_recorded && self.muted.has_chat(&chat, self.now.unix);
-        self.record_change(chat);
-        if is_urgent {
+    /// Ends the mute of a deleted chat. The chat is counted at once: its record also has the mute, and a new message
+    /// would keep that record.
+    fn unmute_deleted(&mut self, chat: &str) {
+        if self.muted.has_chat(chat, self.now.unix) {
+            self.record_mute(chat, None);
             self.refresh_now(None);
         }
     }

@@ -1,5 +1,7 @@
 //! The chats that the person has muted. Each chat's record has its own time. A notification cannot wait for the store,
 //! so the muted chats are also listed in one record that is loaded with the account.
+//!
+//! That list also keeps the mute of a chat that has no record, because its messages were retracted or have expired.
 
 use super::ConversationView;
 use super::rooms::room_chat_name;
@@ -37,7 +39,12 @@ impl MutedChats {
 
     /// True if the chat with this name is muted at this time.
     pub(super) fn has_chat(&self, chat: &str, unix: u64) -> bool {
-        self.until.get(chat).is_some_and(|until| *until > unix)
+        self.end_of(chat) > unix
+    }
+
+    /// The end of a chat's mute, in milliseconds since 1970 UTC. Zero if it has none.
+    pub(super) fn end_of(&self, chat: &str) -> u64 {
+        self.until.get(chat).copied().unwrap_or(0)
     }
 
     fn has_room_for(&self, chat: &str, unix: u64) -> bool {

@@ -114,7 +114,7 @@ impl ConversationView<'_> {
         }
     }
 
-    /// Replaces a chat. `None` stands for one that is not in the list.
+    /// Replaces a chat. `None` stands for one that is not in the list. A chat that leaves the list stays muted.
     pub(super) fn put_chat(
         &mut self,
         old: Option<&ChatRecord>,
@@ -141,9 +141,9 @@ impl ConversationView<'_> {
             }
             _ => {}
         }
-        if let Some(chat) = new.or(old) {
-            let muted_until = new.and_then(|new| new.muted_until(self.now.unix));
-            self.record_mute(&chat.with, muted_until);
+        if let Some(new) = new {
+            let muted_until = new.muted_until(self.now.unix);
+            self.record_mute(&new.with, muted_until);
         }
         self.put_summary();
         Ok(())

@@ -121,8 +121,10 @@ pub(super) fn count_all(
         let sibling = siblings.pop();
         let published = item::parse_item(rows.get(1)).and_then(|item| synced_marker_id(&item.payload()?));
         let imported = ImportedChat::from_rows(rows.get(2));
-        let mut chat =
-            old.clone().unwrap_or_else(|| ChatRecord { with: with.clone(), ..ChatRecord::default() });
+        let muted_until = view.muted.end_of(&with);
+        let mut chat = old
+            .clone()
+            .unwrap_or_else(|| ChatRecord { with: with.clone(), muted_until, ..ChatRecord::default() });
         chat.is_flagged &= markers.is_empty();
         chat.read = chat.read.max(read);
         if let Some(ended) = EndedSubscription::from_rows(rows.get(3)) {
@@ -142,7 +144,10 @@ pub(super) fn count_all(
                 let mut new = unread_counter.finish(room.as_ref().map(|(room, _)| room));
                 match (room_for_chat(&name), sibling, sibling_name) {
                     // The chat of the room's log takes the place of the room's own messages.
-                    (None, Some(_), _) => new = None,
+                    (None, Some(_), _) => {
+                        new = None;
+                        view.record_mute(&name, None);
+                    }
                     (Some(_), Some(sibling), _) => {
                         if let Some(new) = &mut new {
                             new.muted_until = new.muted_until.max(sibling.muted_until);
@@ -153,7 +158,18 @@ pub(super) fn count_all(
                     (Some(_), None, Some(sibling_name)) if old.is_some() && new.is_none() => {
                         changed.insert(sibling_name, view.summary()?.cursor);
                     }
+                    // They can be muted without being listed. Only the room's chat can end that from now on.
+                    (Some(_), None, Some(sibling_name)) => {
+                        if let Some(new) = &mut new {
+                            new.muted_until = new.muted_until.max(view.muted.end_of(&sibling_name));
+                            view.record_mute(&sibling_name, None);
+                        }
+                    }
                     _ => {}
+                }
+                // The mute of a room ends with the subscription.
+                if room_for_chat(&name).is_some() && room.is_none() && imported.is_none() {
+                    view.record_mute(&name, None);
                 }
                 if let (Some(imported), Some(new)) = (imported, &mut new) {
                     view.apply_imported(&imported, new);

@@ -219,8 +219,10 @@ impl Deletion {
         if let Some(position) = next_position(archived) {
             return self.read_batch(position, false);
         }
-        if let Selection::Received(_, on_done) = self.selection {
-            on_done(user, request.now, effects);
+        match self.selection {
+            Selection::All => user.emit(request.now, AccountFact::ChatDeleted(&self.with), effects),
+            Selection::Versions(_) => {}
+            Selection::Received(_, on_done) => on_done(user, request.now, effects),
         }
         respond(request, self.deleted)
     }

@@ -472,3 +472,27 @@ fn correction_or_retraction_may_name_a_correction() {
     says(&mut scenario, BOB, "x", "<retract xmlns='urn:xmpp:message-retract:1' id='v2'/><body>gone</body>");
     assert_eq!(chats(&mut scenario), ["b1 1"]);
 }
+
+#[test]
+fn mute_outlasts_the_last_message_unless_the_chat_is_deleted() {
+    for (is_expired, is_deleted) in [(false, false), (true, false), (false, true)] {
+        let mut scenario = Scenario::archiving_for(1);
+        scenario.come_online(&[ALICE, BOB]);
+        writes(&mut scenario, BOB, &["b1"]);
+        sets(&mut scenario, "bob@b.example", "<mute>999999</mute>");
+        if is_expired {
+            scenario.advance_time(3 * 86_400);
+            scenario.expires();
+        } else {
+            let retraction = "<retract xmlns='urn:xmpp:message-retract:1' id='b1'/><body>gone</body>";
+            says(&mut scenario, BOB, "x", retraction);
+        }
+        assert_eq!(chats(&mut scenario), [""; 0]);
+        if is_deleted {
+            purges(&mut scenario, "<jid>bob@b.example</jid>");
+        }
+        writes(&mut scenario, BOB, &["b2"]);
+        let got = sets(&mut scenario, "bob@b.example", "").concat();
+        assert!(got.contains(if is_deleted { "<mute>0<" } else { "<mute>2" }), "{got}");
+    }
+}
