@@ -12,7 +12,7 @@ use super::xep_0357_push::PushRegistration;
 use super::xep_0492_muted::is_muted;
 use crate::protocol::push::PushApp;
 use crate::pubsub::model::item;
-use crate::stanza::notification_filter::NotificationKind;
+use crate::stanza::notification_filter::{NotificationKind, retracted_id};
 use crate::stanza::xep_0452_mentions::mentioning_id;
 use stentor_engine::QueryResult;
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaKind, ns};
@@ -62,7 +62,13 @@ impl PushView<'_> {
         if self.clients.is_empty() {
             return;
         }
-        let Some(kind) = self.notification_kind(stanza) else { return };
+        let Some(kind) = self.notification_kind(stanza) else {
+            if let Some((sender, id)) = stanza.from().zip(retracted_id(stanza)) {
+                self.remove_queued_texts_of(sender);
+                self.remove_retracted_text(sender, &id);
+            }
+            return;
+        };
         // Messages in rooms and requests are only for the client in the address. Of other messages, all clients get
         // copies.
         let is_for_one = match stanza.kind() {

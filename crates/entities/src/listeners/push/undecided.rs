@@ -8,13 +8,14 @@
 
 use super::PushView;
 use super::notification::{Notification, WakeTrigger};
+use crate::stanza::notification_filter::sender_ids;
 use crate::stored;
 use crate::user::collection::STATE;
 use crate::user::{Resource, SUSPENDED};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{FormatLevel, StreamId};
-use stentor_xmpp::{MessageType, Stanza, StanzaCounter};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCounter};
 
 /// The name of the record, in the collection `state`.
 pub(super) const UNDECIDED_RECORD: &str = "push-undecided";
@@ -177,6 +178,20 @@ impl PushView<'_> {
                 if is_deleted(trigger) {
                     *trigger = WakeTrigger::Restored(trigger.to_stored(&own));
                 }
+            }
+        }
+    }
+
+    /// Removes the text of the undecided message that this sender has retracted. The message can still wake a client.
+    pub(super) fn remove_retracted_text(&mut self, sender: &Jid, id: &str) {
+        let own = self.jid().clone();
+        let has_id = |message: &Stanza| sender_ids(message).iter().any(|name| name == id);
+        let undecided = &mut self.undecided;
+        let unacked = undecided.unacked.iter_mut().map(|message| &mut message.trigger);
+        let checked = undecided.mute_checks.values_mut().flat_map(|(_, triggers)| triggers.iter_mut());
+        for trigger in unacked.chain(checked) {
+            if trigger.chat() == sender.bare() && trigger.stanza().is_some_and(has_id) {
+                *trigger = WakeTrigger::Restored(trigger.to_stored(&own));
             }
         }
     }

@@ -184,6 +184,23 @@ fn retry_has_no_text_of_a_deleted_message() {
 }
 
 #[test]
+fn waiting_notification_has_no_text_of_a_retracted_message() {
+    for is_connected in [false, true] {
+        let mut scenario = new_scenario(true);
+        if is_connected {
+            scenario.come_online(&[PHONE]);
+            scenario.enables_sm(PHONE, true);
+        }
+        writes(&mut scenario, "1");
+        responds_to_calls(&mut scenario, PushVerdict::Later(0));
+        let retract = "<retract xmlns='urn:xmpp:message-retract:1' id='1'/><body>gone</body>";
+        scenario.sends(BOB, &format!("<message to='alice@a.example' type='chat'>{retract}</message>"));
+        let texts = retried_texts(&mut scenario);
+        assert!(!texts.is_empty() && texts.iter().all(Option::is_none), "{is_connected}: {texts:?}");
+    }
+}
+
+#[test]
 fn retry_has_no_content_after_it_was_disabled() {
     let mut scenario = new_scenario(true);
     writes(&mut scenario, "1");
