@@ -113,6 +113,10 @@ pub(crate) fn message_notification_kind(stanza: &Stanza) -> Option<NotificationK
             (ns::CONFERENCE, "x") | ("urn:xmpp:mmn:0", "mentions") => {
                 notification_kind = Some(NotificationKind::Message)
             }
+            // A shared file needs no body (XEP-0447, XEP-0066).
+            ("urn:xmpp:sfs:0", "file-sharing") | ("jabber:x:oob", "x") => {
+                notification_kind = Some(NotificationKind::Message)
+            }
             (CORRECTION_NS, "replace") => return None,
             _ if NON_NOTIFYING.contains(&named) => return None,
             _ => {}
@@ -168,6 +172,9 @@ mod tests {
             "<iq type='set' id='1'><jingle xmlns='urn:xmpp:jingle:1' action='session-initiate'/></iq>",
         );
         check(None, "<iq type='set' id='1'><jingle xmlns='urn:xmpp:jingle:1' action='session-info'/></iq>");
+        check(Some(Message), "<message id='1'><file-sharing xmlns='urn:xmpp:sfs:0'/></message>");
+        check(Some(Message), "<message id='1'><x xmlns='jabber:x:oob'><url>https://b.example</url></x></message>");
+        check(None, "<message id='1'><sources xmlns='urn:xmpp:sfs:0'/></message>");
         check(Some(Contact), "<presence type='subscribe'/>");
         check(None, "<presence id='1'/>");
         check(Some(Message), "<message type='groupchat'><body>hi</body></message>");
