@@ -173,7 +173,10 @@ mod tests {
         );
         check(None, "<iq type='set' id='1'><jingle xmlns='urn:xmpp:jingle:1' action='session-info'/></iq>");
         check(Some(Message), "<message id='1'><file-sharing xmlns='urn:xmpp:sfs:0'/></message>");
-        check(Some(Message), "<message id='1'><x xmlns='jabber:x:oob'><url>https://b.example</url></x></message>");
+        check(
+            Some(Message),
+            "<message id='1'><x xmlns='jabber:x:oob'><url>https://b.example</url></x></message>",
+        );
         check(None, "<message id='1'><sources xmlns='urn:xmpp:sfs:0'/></message>");
         check(Some(Contact), "<presence type='subscribe'/>");
         check(None, "<presence id='1'/>");

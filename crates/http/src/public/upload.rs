@@ -159,8 +159,8 @@ async fn get(
         (CONTENT_TYPE, media_type),
         (CONTENT_DISPOSITION, disposition),
         (CONTENT_SECURITY_POLICY, POLICY),
-        // The content behind a name never changes.
-        (CACHE_CONTROL, "public, max-age=2592000, immutable"),
+        // The content behind a name never changes, but the file can expire or be deleted at any time.
+        (CACHE_CONTROL, "public, max-age=3600, immutable"),
         (HeaderName::from_static("cross-origin-resource-policy"), "cross-origin"),
     ] {
         headers.insert(name, HeaderValue::from_static(value));

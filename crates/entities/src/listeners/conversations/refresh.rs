@@ -122,9 +122,11 @@ pub(super) fn count_all(
         let published = item::parse_item(rows.get(1)).and_then(|item| synced_marker_id(&item.payload()?));
         let imported = ImportedChat::from_rows(rows.get(2));
         let muted_until = view.muted.end_of(&with);
-        let mut chat = old
-            .clone()
-            .unwrap_or_else(|| ChatRecord { with: with.clone(), muted_until, ..ChatRecord::default() });
+        let mut chat = old.clone().unwrap_or_else(|| ChatRecord {
+            with: with.clone(),
+            muted_until,
+            ..ChatRecord::default()
+        });
         chat.is_flagged &= markers.is_empty();
         chat.read = chat.read.max(read);
         if let Some(ended) = EndedSubscription::from_rows(rows.get(3)) {

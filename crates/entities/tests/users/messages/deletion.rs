@@ -92,7 +92,12 @@ fn correction_that_names_the_origin_id_is_deleted_too() {
         let mut scenario = new_scenario();
         let ids = [
             writes(&mut scenario, BOB, "secret", "<origin-id xmlns='urn:xmpp:sid:0' id='origin'/>"),
-            writes(&mut scenario, BOB, "secret2", "<replace xmlns='urn:xmpp:message-correct:0' id='origin'/>"),
+            writes(
+                &mut scenario,
+                BOB,
+                "secret2",
+                "<replace xmlns='urn:xmpp:message-correct:0' id='origin'/>",
+            ),
         ];
         writes(&mut scenario, BOB, "b1", "");
         purges(&mut scenario, &format!("<id>{}</id>", ids[named]));

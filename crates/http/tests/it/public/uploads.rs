@@ -103,7 +103,7 @@ fn file_is_uploaded_once_and_served_safely(location: &UploadLocation) {
     assert_eq!(fetch("GET", "a.html", "", &download), b"hello");
     assert_eq!(fetch("HEAD", "a.html", "", &download), b"");
     assert_eq!(fetch("GET", "a.PNG", "", &["200 ok", "image/png", "inline"]), b"hello");
-    fetch("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline"]);
+    fetch("HEAD", "IMG%201.HEIC", "", &["image/heic", "inline", "max-age=3600,"]);
     fetch("HEAD", "a.pdf", "", &["application/pdf", "attachment"]);
     let part = ["206 partial content", "content-range: bytes 1-3/5", "etag"];
     assert_eq!(fetch("GET", "a.mp4", "\nRange: bytes=1-3", &part), b"ell");
