@@ -4,6 +4,7 @@
 //! own namespace (3): `<room/>` and `<node/>` in a host, and records as JSON in `<data/>`. Prosody and ejabberd cannot
 //! load that, so `peers.rs` writes for them.
 
+mod account_names;
 mod addresses;
 mod document;
 mod legacy_forms;

@@ -1,5 +1,6 @@
 //! XEP-0227 1.1 as Prosody and ejabberd load it. Each reads a part of the format, and deviates in its own way.
 
+use super::account_names::AccountNames;
 use super::legacy_forms::LegacyForms;
 use super::write::{PieWriter, host_tags, keys, within};
 use super::{ARCHIVE, ROSTER};
@@ -9,7 +10,6 @@ use crate::spool::{ImportSpool, rank};
 use crate::xml::tag;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -22,6 +22,8 @@ const HASH: &str = "SHA-1";
 const NAME_BYTES_MAX: usize = 255;
 /// The reason reported for data with an address that the server cannot prepare.
 const REFUSED_ADDRESS: &str = "the other server does not accept the address";
+/// The reason reported for data with an address that would mean another account.
+const AMBIGUOUS_ADDRESS: &str = "the other server spells the address like that of another account";
 
 /// A server for which an export is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,16 +48,16 @@ impl ExportTarget {
     ) -> Result {
         let domain = self.prepare_address(domain).unwrap_or_else(|| domain.to_owned());
         let host = host_tags(&domain);
+        let source = &ExportSource { spool, names: AccountNames::read(self, spool)? };
         let mut owners = std::iter::successors(spool.owner_after(None).transpose(), |last| {
             spool.owner_after(Some(last.as_ref().ok()?)).transpose()
         });
-        let mut new_names = BTreeSet::new();
         if self == Self::Ejabberd {
             return self.write_file(&folder.join("export.xml"), &host, |writer| {
                 owners.try_for_each(|owner| {
                     let owner = owner?;
-                    match self.account_address(spool, &owner, &mut new_names, report)? {
-                        Some(jid) => self.write_account(spool, &owner, &jid, &host, writer, report),
+                    match self.account_address(&source.names, &owner, report) {
+                        Some(jid) => self.write_account(source, &owner, &jid, &host, writer, report),
                         None => Ok(()),
                     }
                 })
@@ -63,14 +65,14 @@ impl ExportTarget {
         }
         for owner in owners {
             let owner = owner?;
-            let Some(jid) = self.account_address(spool, &owner, &mut new_names, report)? else { continue };
+            let Some(jid) = self.account_address(&source.names, &owner, report) else { continue };
             let name = format!("{jid}.xml");
             if name.len() > NAME_BYTES_MAX {
                 report.record_omitted(&owner, "accounts: its address is too long for the name of a file");
                 continue;
             }
             self.write_file(&folder.join(name), &host, |writer| {
-                self.write_account(spool, &owner, &jid, &host, writer, report)
+                self.write_account(source, &owner, &jid, &host, writer, report)
             })?;
         }
         let stores = r#""accounts", "roster", "vcard", "private", "archive-archive", "pep-pubsub""#;
@@ -114,47 +116,40 @@ impl ExportTarget {
         out.flush().map_err(MigrationError::for_file(path))
     }
 
-    /// Returns the address that an account has at the server. `None` if the server cannot load this owner. `new_names`
-    /// has the addresses that earlier accounts got instead of their own.
+    /// Returns the address that an account has at the server. `None` if the server cannot load this owner.
     fn account_address(
         self,
-        spool: &ImportSpool,
+        names: &AccountNames,
         owner: &TransferOwner,
-        new_names: &mut BTreeSet<String>,
         report: &mut MigrationReport,
-    ) -> Result<Option<String>> {
+    ) -> Option<String> {
         let TransferOwner::Account(jid) = owner else {
             report.record_omitted(
                 owner,
                 "rooms, groups, nodes of services and reserved names: the other server loads none",
             );
-            return Ok(None);
+            return None;
         };
         let Some(prepared) = self.prepare_address(jid) else {
             report.record_omitted(owner, &format!("accounts: {REFUSED_ADDRESS}"));
-            return Ok(None);
+            return None;
         };
         if prepared == *jid {
-            return Ok(Some(prepared));
+            return Some(prepared);
         }
         let name = format!("{jid} as {prepared}");
-        let namesake = TransferOwner::Account(prepared.clone());
-        if !spool.rows(&namesake, &(0..=rank::FILES))?.is_empty() || new_names.contains(&prepared) {
-            report.record_omitted(
-                name,
-                "accounts: the other server spells its name like that of another account",
-            );
-            return Ok(None);
+        if names.means_other_account(jid, &prepared) {
+            report.record_omitted(name, &format!("accounts: {AMBIGUOUS_ADDRESS}"));
+            return None;
         }
         report.record_changed(name, "accounts: the other server spells its name differently");
-        new_names.insert(prepared.clone());
-        Ok(Some(prepared))
+        Some(prepared)
     }
 
     /// Writes an account, which gets the address `jid`.
     fn write_account(
         self,
-        spool: &ImportSpool,
+        source: &ExportSource<'_>,
         owner: &TransferOwner,
         jid: &str,
         host: &[String],
@@ -162,7 +157,7 @@ impl ExportTarget {
         report: &mut MigrationReport,
     ) -> Result {
         let selected = ImportSpool::new()?;
-        let account = self.select_records(spool, owner, &selected, report)?;
+        let account = self.select_records(source, owner, &selected, report)?;
         let user = [host, &[tag("user", &[("name", jid.split('@').next())])]].concat();
         writer.enter(&user)?;
         writer.write_line(&keys(HASH, &self.password(owner, &account, report)))?;
@@ -183,11 +178,12 @@ impl ExportTarget {
     /// Copies the records of an account that the server loads to `selected`, and reports the others.
     fn select_records(
         self,
-        spool: &ImportSpool,
+        source: &ExportSource<'_>,
         owner: &TransferOwner,
         selected: &ImportSpool,
         report: &mut MigrationReport,
     ) -> Result<AccountSummary> {
+        let ExportSource { spool, names } = source;
         let mut account = AccountSummary::default();
         let mut legacy_forms = LegacyForms::default();
         report.count_owner(owner);
@@ -205,7 +201,7 @@ impl ExportTarget {
                     if self == Self::Ejabberd && legacy_forms.collect(&record) {
                         return Ok(());
                     }
-                    let Some(record) = self.prepare_record(owner, record, report) else { return Ok(()) };
+                    let Some(record) = self.prepare_record(names, owner, record, report) else { return Ok(()) };
                     account.has_contacts |= matches!(record, TransferRecord::Contact(_));
                     self.report_record(owner, &record, report);
                     if self.can_load(&record) {
@@ -222,9 +218,11 @@ impl ExportTarget {
         Ok(account)
     }
 
-    /// Returns a record with addresses that the server accepts. Reports the addresses that it refuses.
+    /// Returns a record with addresses that the server accepts. Reports those that it refuses, and those that it would
+    /// take for another account's.
     fn prepare_record(
         self,
+        names: &AccountNames,
         owner: &TransferOwner,
         mut record: TransferRecord,
         report: &mut MigrationReport,
@@ -236,30 +234,36 @@ impl ExportTarget {
             TransferRecord::Message(_) => "waiting messages",
             _ => MigrationReport::kind(owner, &record),
         };
-        let mut accept = |prepared: Option<String>, name: &str| {
-            if prepared.is_none() {
+        let address = |jid: &str| match self.prepare_address(jid) {
+            Some(prepared) if names.means_other_account(jid, &prepared) => Err(AMBIGUOUS_ADDRESS),
+            Some(prepared) => Ok(prepared),
+            None => Err(REFUSED_ADDRESS),
+        };
+        let stanza = |xml: &str| self.prepare_stanza(xml).ok_or(REFUSED_ADDRESS);
+        let mut accept = |prepared: std::result::Result<String, &str>, name: &str| {
+            if let Err(reason) = &prepared {
                 let name = format!("{owner} {name:.200}");
-                report.record_omitted(name.trim_end(), &format!("{kind}: {REFUSED_ADDRESS}"));
+                report.record_omitted(name.trim_end(), &format!("{kind}: {reason}"));
             }
-            prepared
+            prepared.ok()
         };
         match &mut record {
             TransferRecord::Contact(TransferContact { jid, .. })
             | TransferRecord::Affiliation { jid, .. }
-            | TransferRecord::Subscription { jid, .. } => *jid = accept(self.prepare_address(jid), jid)?,
+            | TransferRecord::Subscription { jid, .. } => *jid = accept(address(jid), jid)?,
             TransferRecord::Request { jid, xml } => {
-                *jid = accept(self.prepare_address(jid), jid)?;
-                *xml = accept(self.prepare_stanza(xml), jid)?;
+                *jid = accept(address(jid), jid)?;
+                *xml = accept(stanza(xml), jid)?;
             }
             TransferRecord::Blocked(jids) => {
-                *jids = jids.iter().filter_map(|jid| accept(self.prepare_address(jid), jid)).collect();
+                *jids = jids.iter().filter_map(|jid| accept(address(jid), jid)).collect();
                 if jids.is_empty() {
                     return None;
                 }
             }
             // Prosody does not check the addresses in an archive.
             TransferRecord::Message(message) if self == Self::Ejabberd => {
-                message.xml = accept(self.prepare_stanza(&message.xml), "")?;
+                message.xml = accept(stanza(&message.xml), "")?;
             }
             _ => {}
         }
@@ -335,6 +339,12 @@ impl ExportTarget {
         }
         keys
     }
+}
+
+/// The data that is exported.
+struct ExportSource<'a> {
+    spool: &'a ImportSpool,
+    names: AccountNames,
 }
 
 /// The facts about an account that decide how it is written.

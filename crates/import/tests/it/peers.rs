@@ -134,6 +134,22 @@ fn prosody_gets_names_in_its_own_spelling() {
 }
 
 #[test]
+fn entries_for_an_omitted_account_do_not_go_to_its_namesake() {
+    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    for (export_target, file) in [(ExportTarget::Prosody, "a@h.xml"), (ExportTarget::Ejabberd, "export.xml")] {
+        let records = vec![
+            (account("a"), contact("groß@h")),
+            (account("a"), json!({ "blocked": ["groß@h/phone"] })),
+            (account("gross"), contact("a@x")),
+            (account("groß"), contact("a@h")),
+        ];
+        let (files, report) = export_records(export_target, records);
+        assert!(!files[file].contains("gross@h") && !files[file].contains("groß"), "{files:?}");
+        assert_eq!(left_out(&report), ["accounts", "blocked addresses", "contacts"]);
+    }
+}
+
+#[test]
 fn ejabberd_gets_public_avatars_and_bookmarks_in_their_legacy_forms() {
     let item =
         |node: &str, id: &str, xml: &str| json!({ "item": { "node": node, "id": id, "at": 1, "xml": xml } });
