@@ -86,12 +86,16 @@ fn to_stream_error(refusal: StanzaError) -> StreamError {
 impl Session {
     /// Stores the client's installation and its token, unless the login is refused. A refused login must not count as
     /// the account's last one, earn a token, or evict another installation.
+    ///
+    /// Scripts are not called for a login that was revoked. They can take long, so that is checked again after them.
     pub(super) fn record_client_if_admitted(&mut self, login: ClientLogin, actor: &mut Context<Self>) {
-        self.check_login(actor, move |verdict, session, actor| match verdict {
-            Ok(()) => {
-                session.unless_revoked(actor, move |session, actor| session.record_client(login, actor))
-            }
-            Err(refusal) => session.fail(to_stream_error(refusal)),
+        self.unless_revoked(actor, move |session, actor| {
+            session.check_login(actor, move |verdict, session, actor| match verdict {
+                Ok(()) => {
+                    session.unless_revoked(actor, move |session, actor| session.record_client(login, actor))
+                }
+                Err(refusal) => session.fail(to_stream_error(refusal)),
+            });
         });
     }
 
