@@ -92,8 +92,10 @@ pub(crate) struct FormEdits {
     pub untouched: Vec<String>,
     /// The names of the fields that the person has changed.
     pub changed: Vec<String>,
-    /// A sentence about each field that somebody else has changed too.
+    /// A sentence about each field whose current value the person has not seen, and would overwrite.
     pub conflicts: Vec<String>,
+    /// True if the form showed the values of another subject, such as another room.
+    pub is_other_subject: bool,
 }
 
 impl CurrentValues {
@@ -112,7 +114,11 @@ impl CurrentValues {
         let input = request.parse_form(source, domain, values).await?;
         let subject_fields: Vec<_> = source.fields().into_iter().map(|field| field.name).collect();
         // A form may name its domain or leave it out, and means the same one.
-        let subject = if subject_fields == ["host"] { domain.to_owned() } else { input.to_string() };
+        let subject = if subject_fields == ["host"] {
+            input.get("host").and_then(Value::as_str).unwrap_or(domain).to_owned()
+        } else {
+            input.to_string()
+        };
         let output = request.dispatch(source.metadata.name, input).await?;
         let mut fields = Vec::new();
         for field in entry.fields() {
@@ -138,18 +144,22 @@ impl CurrentValues {
     }
 
     /// Compares a submitted form with what it showed. A form that showed no values counts as a fresh one.
-    /// If the person has chosen another subject, such as another domain, that subject gets all the submitted values.
+    /// If the person has chosen another subject, each value that differs from that subject's is a conflict.
     pub(crate) fn compare(&self, values: &FormValues) -> FormEdits {
         let shown: BTreeMap<String, String> =
             serde_json::from_str(values.get(SHOWN_FIELD)).unwrap_or_default();
         let is_other_subject = shown.get(SUBJECT_KEY).is_some_and(|subject| *subject != self.subject);
-        let mut edits = FormEdits::default();
+        let mut edits = FormEdits { is_other_subject, ..FormEdits::default() };
         for (field, current) in &self.fields {
             let submitted =
                 if field.is_list { values.all(&field.name) } else { values.get(&field.name).to_owned() };
             let edit = match shown.get(&field.name) {
                 _ if !values.contains(&field.name) => FieldEdit::Untouched,
-                Some(_) if is_other_subject => FieldEdit::of_field(field, current, &submitted, current),
+                Some(_) if is_other_subject => match FieldEdit::of_field(field, current, &submitted, current)
+                {
+                    FieldEdit::Untouched => FieldEdit::Untouched,
+                    FieldEdit::Changed | FieldEdit::Conflict => FieldEdit::Conflict,
+                },
                 Some(shown) => FieldEdit::of_field(field, shown, &submitted, current),
                 None if submitted.is_empty() => FieldEdit::Untouched,
                 None => FieldEdit::of_field(field, current, &submitted, current),

@@ -269,6 +269,13 @@ async fn call(
 ) -> OperationResult<Option<(Value, Value)>> {
     // Without the current values, the form would save all its fields.
     let current = form_context.current.as_ref().map_err(Clone::clone)?;
+    if edits.is_other_subject {
+        return Err(ControlError::conflict(format!(
+            "nothing was saved, because you opened the form for another domain, room, group or account. \
+             {} Check your choice, and save again to give it the values below",
+            edits.conflicts.join(" ")
+        )));
+    }
     if !edits.conflicts.is_empty() {
         return Err(ControlError::conflict(format!(
             "nothing was saved, because somebody else has changed this after you opened the form. \

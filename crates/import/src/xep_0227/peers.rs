@@ -201,7 +201,9 @@ impl ExportTarget {
                     if self == Self::Ejabberd && legacy_forms.collect(&record) {
                         return Ok(());
                     }
-                    let Some(record) = self.prepare_record(names, owner, record, report) else { return Ok(()) };
+                    let Some(record) = self.prepare_record(names, owner, record, report) else {
+                        return Ok(());
+                    };
                     account.has_contacts |= matches!(record, TransferRecord::Contact(_));
                     self.report_record(owner, &record, report);
                     if self.can_load(&record) {

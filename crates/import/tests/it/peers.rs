@@ -136,7 +136,8 @@ fn prosody_gets_names_in_its_own_spelling() {
 #[test]
 fn entries_for_an_omitted_account_do_not_go_to_its_namesake() {
     let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
-    for (export_target, file) in [(ExportTarget::Prosody, "a@h.xml"), (ExportTarget::Ejabberd, "export.xml")] {
+    for (export_target, file) in [(ExportTarget::Prosody, "a@h.xml"), (ExportTarget::Ejabberd, "export.xml")]
+    {
         let records = vec![
             (account("a"), contact("groß@h")),
             (account("a"), json!({ "blocked": ["groß@h/phone"] })),

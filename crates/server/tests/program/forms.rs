@@ -83,13 +83,18 @@ fn stale_form_keeps_the_changes_of_others() {
 }
 
 #[test]
-fn form_saves_what_it_shows_for_another_domain_or_room() {
+fn form_asks_before_it_saves_to_another_domain_or_room() {
     let console = ConsoleFixture::start();
     let server = &console.server;
     let login = console.log_in_by_link("");
     let submit = |operation: &str, opened: &str, form: &str| {
-        let shown = shown_values(&console.get(&login, &format!("do/{operation}?{opened}")).body);
-        let response = console.post(&login, &format!("do/{operation}"), &format!("{shown}&{form}"));
+        let save = |page: &str| {
+            console.post(&login, &format!("do/{operation}"), &format!("{}&{form}", shown_values(page)))
+        };
+        let question = save(&console.get(&login, &format!("do/{operation}?{opened}")).body);
+        assert_eq!(question.status, 409, "{form}: {question:?}");
+        assert!(question.body.contains("is now"), "{form}: {question:?}");
+        let response = save(&question.body);
         assert!(response.status < 400, "{form}: {response:?}");
     };
     console.run("welcome change Hello", "");
