@@ -22,7 +22,7 @@ use crate::backend::{StoreError, StoreMemory};
 use crate::directory::StoreDirectory;
 use byteview::ByteView;
 use cleanup::{CLEANUP_INTERVAL, RetainedData};
-use fjall::config::CompressionPolicy;
+use fjall::config::{CompressionPolicy, PartitioningPolicy};
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode,
     Readable, Snapshot,
@@ -180,8 +180,14 @@ impl OpenDatabase {
             true => CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]),
             false => CompressionPolicy::disabled(),
         };
-        let options = || KeyspaceCreateOptions::default().data_block_compression_policy(compression);
-        let rows = database.keyspace("rows", options)?;
+        // Without partitions, a table's filter and its index are one block each, of half a megabyte or more. The cache
+        // has four shards per core, and keeps no block above 80 % of a shard. Each lookup would then read both again.
+        // Flushed tables need partitions too: fjall may move them to a level where it does not keep them in memory.
+        let options = KeyspaceCreateOptions::default()
+            .data_block_compression_policy(compression)
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+            .index_block_partitioning_policy(PartitioningPolicy::all(true));
+        let rows = database.keyspace("rows", || options)?;
         Ok(Self {
             database,
             rows,

@@ -53,7 +53,9 @@ pub(super) fn rewrite(files: &Path, path: &Path) -> Result<(), StoreError> {
     // An existing draft is from a repair that was interrupted.
     let _ = fs::remove_file(&draft);
     let replace = || {
-        let loss = copy_rows(path, Writer::new(draft.clone(), id, 0)?)?;
+        // `fjall.rs` explains the partitions.
+        let writer = Writer::new(draft.clone(), id, 0)?.use_partitioned_filter().use_partitioned_index();
+        let loss = copy_rows(path, writer)?;
         let Some(loss) = loss else { return Ok(()) };
         quarantine::quarantine(files, path, &loss)?;
         fs::rename(&draft, path)?;
@@ -112,14 +114,14 @@ fn owner(key: Option<UserKey>, otherwise: &str) -> Box<str> {
     key.and_then(|key| Some(layout::parse(&key).ok()?.0.address)).unwrap_or_else(|| otherwise.into())
 }
 
-/// Reads the trailer and the metadata.
+/// Reads the trailer, the metadata, and the top level of a partitioned index or filter.
 fn open(path: &Path) -> Option<Table> {
     let cache = Arc::new(Cache::with_capacity_bytes(0));
     Table::recover(path.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false).ok()
 }
 
 /// The blocks before the metadata. `None` stands for damaged bytes between them.
-fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
+pub(super) fn blocks(mut rest: &[u8]) -> impl Iterator<Item = Option<Block>> {
     let found = std::iter::from_fn(move || {
         let begins = (0..rest.len()).find_map(|at| {
             let mut behind = rest.get(at..).filter(|from| from.starts_with(&MAGIC_BYTES))?;

@@ -154,6 +154,40 @@ fn merged_tables_do_not_accumulate_while_snapshots_overlap() {
     assert!(files.len() < MERGES, "{files:?}");
 }
 
+/// A lookup reads whole blocks, and the cache keeps only small ones.
+#[test]
+fn flushed_merged_and_repaired_tables_have_only_small_blocks() {
+    const BLOCK_BYTES_MAX: u32 = 8 << 10;
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).table;
+    let current_file = || {
+        let version = table.opened().as_ref().unwrap().rows.tree.current_version();
+        let mut files: Vec<_> = version.iter_tables().map(|table| table.path.to_path_buf()).collect();
+        assert_eq!(files.len(), 1);
+        files.remove(0)
+    };
+    let assert_small_blocks = |file: &Path, origin: &str| {
+        let bytes = fs::read(file).unwrap();
+        let sizes = salvage::blocks(&bytes).map(|block| block.unwrap().header.uncompressed_length);
+        let largest = sizes.max().unwrap();
+        assert!(largest <= BLOCK_BYTES_MAX, "the {origin} table has a block of {largest} bytes");
+    };
+    // As single blocks, the filter and the index of these rows would have more than 20 kB each.
+    let rows = (0..20_000).map(|number| (format!("{number:040}").into_bytes(), Some(vec![7; 100])));
+    table.apply(&[rows.collect::<RowChanges>()]).unwrap();
+    flush(&table);
+    assert_small_blocks(&current_file(), "flushed");
+
+    table.opened().as_ref().unwrap().rows.major_compact().unwrap();
+    let file = current_file();
+    assert_small_blocks(&file, "merged");
+
+    drop(table);
+    flip(&file, |_| 40);
+    salvage::rewrite(&folder.path().join("rows"), &file).unwrap();
+    assert_small_blocks(&file, "repaired");
+}
+
 #[test]
 fn cached_heads_are_dropped_when_their_owners_stop_writing() {
     let folder = tempfile::tempdir().unwrap();
