@@ -19,6 +19,10 @@ use stentor_xmpp::{BareJid, FullJid, Jid, StanzaCondition, StanzaError, ns};
 const DECISIONS_MAX: usize = 10_000;
 /// Milliseconds after which a request may be repeated. Moderators who ignore it send no response.
 const REQUEST_INTERVAL: u64 = 60_000;
+/// The number of undecided requests that a room stores for offline moderators within [`STORED_REQUEST_INTERVAL`].
+const STORED_REQUESTS_MAX: usize = 20;
+/// Milliseconds after which another request of the same person may be stored, if no moderator has decided.
+const STORED_REQUEST_INTERVAL: u64 = 24 * 60 * 60_000;
 
 /// The stored decision about a person.
 #[derive(Serialize, Deserialize)]
@@ -33,6 +37,8 @@ pub(crate) struct VoiceTable {
     decisions: BTreeMap<BareJid, bool>,
     /// The people with a pending request for voice, and the time of the request, on the monotonic clock.
     requests: BTreeMap<BareJid, u64>,
+    /// The same for the undecided requests that were stored for offline moderators. These remain when a person leaves.
+    stored_requests: BTreeMap<BareJid, u64>,
 }
 
 impl VoiceTable {
@@ -42,7 +48,24 @@ impl VoiceTable {
             let voice_decision: VoiceDecision = stored::decode(&record.value)?;
             Some((BareJid::parse(&record.key).ok()?, voice_decision.has_voice))
         };
-        Self { decisions: records.iter().filter_map(read).collect(), requests: BTreeMap::new() }
+        Self { decisions: records.iter().filter_map(read).collect(), ..Self::default() }
+    }
+
+    /// Counts a request that is to be stored for offline moderators. Returns false if the person or the room has
+    /// reached the limit.
+    fn try_count_stored_request(&mut self, now: Now, user: &BareJid) -> bool {
+        self.stored_requests.retain(|_, at| at.saturating_add(STORED_REQUEST_INTERVAL) > now.monotonic);
+        if self.stored_requests.len() >= STORED_REQUESTS_MAX || self.stored_requests.contains_key(user) {
+            return false;
+        }
+        self.stored_requests.insert(user.clone(), now.monotonic);
+        true
+    }
+
+    /// Forgets a person's request, so that the next one counts as new.
+    fn remove_request(&mut self, user: &BareJid) {
+        self.requests.remove(user);
+        self.stored_requests.remove(user);
     }
 
     /// The people about whom there is a decision.
@@ -104,7 +127,7 @@ impl Room {
             return;
         }
         let had_data = self.has_data_about(user);
-        self.voices.requests.remove(user);
+        self.voices.remove_request(user);
         self.voices.decisions.insert(user.clone(), has_voice);
         effects.put(VOICES, user.as_str(), stored::encode_sorted(&VoiceDecision { v: 1, has_voice }));
         self.notify_membership(now, user, had_data, effects);
@@ -113,7 +136,7 @@ impl Room {
     /// Forgets a person's request, and the decision about him.
     pub(crate) fn clear_voice(&mut self, now: Now, user: &BareJid, effects: &mut Effects) {
         let had_data = self.has_data_about(user);
-        self.voices.requests.remove(user);
+        self.voices.remove_request(user);
         if self.voices.decisions.remove(user).is_some() {
             effects.delete(VOICES, user.as_str());
             self.notify_membership(now, user, had_data, effects);
@@ -153,7 +176,7 @@ impl Room {
         }
         let user = self.voice_requester(form)?;
         if parse_bool(allow) != Some(true) {
-            self.voices.requests.remove(&user);
+            self.voices.remove_request(&user);
             return Ok(());
         }
         let participants = self.participants_of(&user);
@@ -181,7 +204,8 @@ impl Room {
     }
 
     /// Remembers a request, and shows it to all moderators. It waits for subscribed moderators who are offline. A
-    /// repeated request does not wait, so that a visitor cannot fill their offline storage.
+    /// repeated request does not wait, nor does one above the room's limit, so that visitors cannot fill their offline
+    /// storage.
     fn record_voice_request(&mut self, now: Now, visitor: &Participant, effects: &mut Effects) {
         self.voices.requests =
             self.pending_voice_requests().map(|(visitor, at)| (visitor.user, at)).collect();
@@ -197,8 +221,12 @@ impl Room {
         };
         let moderators: Vec<BareJid> =
             self.subscribers().all().keys().filter(is_absent_moderator).cloned().collect();
+        if moderators.is_empty() {
+            return;
+        }
+        let is_stored = is_new && self.voices.try_count_stored_request(now, &visitor.user);
         for user in moderators {
-            if is_new && self.check_outbox(&user.to_jid()).is_ok() {
+            if is_stored && self.check_outbox(&user.to_jid()).is_ok() {
                 let notice = self.stored_notice(&user, &form, None);
                 self.delivery.post(now, EntityKey::User(user), notice, effects);
             } else {

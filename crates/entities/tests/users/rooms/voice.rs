@@ -105,6 +105,27 @@ fn voice_request_waits_for_a_subscribed_owner_who_is_offline() {
     assert!(speaks(&mut scenario, B));
 }
 
+#[test]
+fn visitors_who_rejoin_store_one_voice_request_each() {
+    let visitors = [(B, "bob"), (C, "carol")];
+    let mut scenario = room(MODERATED, &visitors);
+    scenario.sends(A, &request("nick='ann'", &["messages"]));
+    leaves(&mut scenario, A, "ann");
+    scenario.closes(A);
+    for _ in 0..3 {
+        for ((asking, _), (other, nick)) in [(visitors[0], visitors[1]), (visitors[1], visitors[0])] {
+            leaves(&mut scenario, other, nick);
+            requests_voice(&mut scenario, asking);
+            scenario.sends(other, &join(nick));
+        }
+    }
+    scenario.clear();
+    scenario.connects(A);
+    scenario.sends(A, "<presence/>");
+    let got = scenario.take(A).concat();
+    assert_eq!(got.matches("muc#request_allow").count(), 2, "{got}");
+}
+
 /// A moderator has given voice without answering the form, and has revoked it later.
 #[test]
 fn voice_can_be_requested_again_after_revocation() {
