@@ -101,6 +101,11 @@ impl Notification {
         self.call.as_ref().filter(|call| at < call.rings_until)
     }
 
+    /// True if the message is from this account, or from this occupant of a room.
+    pub(super) fn is_from(&self, sender: &Jid) -> bool {
+        self.sender.as_deref().is_some_and(|address| address == sender.bare() || address == sender.as_str())
+    }
+
     /// Removes the text if it is too old to be sent.
     pub(super) fn remove_expired_text(&mut self, at: u64) {
         if self.text_expires_at.is_some_and(|expires_at| expires_at <= at) {

@@ -129,9 +129,8 @@ impl PushView<'_> {
     /// Removes the text from all queued notifications of a sender who has retracted a message. A notification does not
     /// have the id that a retraction names.
     pub(super) fn remove_queued_texts_of(&mut self, sender: &Jid) {
-        let is_sender = |address: &str| address == sender.bare() || address == sender.as_str();
         for notification in self.clients.iter_mut().flat_map(|client| client.waiting.iter_mut()) {
-            if notification.sender.as_deref().is_some_and(is_sender) {
+            if notification.is_from(sender) {
                 notification.text = None;
             }
         }

@@ -190,8 +190,13 @@ impl PushView<'_> {
         let unacked = undecided.unacked.iter_mut().map(|message| &mut message.trigger);
         let checked = undecided.mute_checks.values_mut().flat_map(|(_, triggers)| triggers.iter_mut());
         for trigger in unacked.chain(checked) {
-            if trigger.chat() == sender.bare() && trigger.stanza().is_some_and(has_id) {
-                *trigger = WakeTrigger::Restored(trigger.to_stored(&own));
+            if trigger.chat() != sender.bare() || !trigger.stanza().is_some_and(has_id) {
+                continue;
+            }
+            let notification = trigger.to_stored(&own);
+            // A room can retract any of its messages, but an occupant only their own.
+            if sender.is_bare() || notification.is_from(sender) {
+                *trigger = WakeTrigger::Restored(notification);
             }
         }
     }

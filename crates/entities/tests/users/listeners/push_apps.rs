@@ -201,6 +201,30 @@ fn waiting_notification_has_no_text_of_a_retracted_message() {
 }
 
 #[test]
+fn only_the_authors_retraction_removes_the_text_of_an_occupants_message() {
+    const CAROL: &str = "carol@b.example/desk";
+    let private = |id: &str, content: &str| {
+        let marker = "<x xmlns='http://jabber.org/protocol/muc#user'/>";
+        format!("<message to='{ROOM}/ann' type='chat' id='{id}'>{content}{marker}</message>")
+    };
+    for (retracting, has_text) in [(CAROL, true), (BOB, false)] {
+        let mut scenario = new_scenario(true);
+        scenario.come_online(&[PHONE, CAROL]);
+        scenario.sends(BOB, &subscribe("nick='bob'"));
+        for (client, nick) in [(BOB, "bob"), (CAROL, "carol"), (PHONE, "ann")] {
+            let join = "<x xmlns='http://jabber.org/protocol/muc'/>";
+            scenario.sends(client, &format!("<presence to='{ROOM}/{nick}'>{join}</presence>"));
+        }
+        scenario.enables_sm(PHONE, true);
+        scenario.sends(BOB, &private("1", "<body>hi</body>"));
+        scenario.sends(retracting, &private("2", "<retract xmlns='urn:xmpp:message-retract:1' id='1'/>"));
+        let texts = retried_texts(&mut scenario);
+        assert!(!texts.is_empty(), "{retracting}");
+        assert_eq!(texts.contains(&Some("hi".to_owned())), has_text, "{retracting}: {texts:?}");
+    }
+}
+
+#[test]
 fn retry_has_no_content_after_it_was_disabled() {
     let mut scenario = new_scenario(true);
     writes(&mut scenario, "1");
