@@ -15,6 +15,7 @@ from stentor_client import AuthenticatedClient, models
 STENTOR, URL, TOKEN = sys.argv[1:]
 CLIENT = AuthenticatedClient(URL, TOKEN)
 NURSE, ROMEO, ROOM = "nurse@example.org", "romeo@example.org", "kitchen@rooms.example.org"
+KINDS = ["account.created", "room.created", "room.message", "message.received", "message.offline"]
 EVENTS: list[Any] = []
 
 
@@ -49,10 +50,9 @@ def start_receiver() -> HTTPServer:
     secret = Path("webhook.secret")
     secret.touch(0o600)
     secret.write_text(f"whsec_{base64.b64encode(os.urandom(32)).decode()}")
-    kinds = ["account.created", "room.created", "room.message", "message.received", "message.offline"]
     with Path("stentor.toml").open("a") as settings:
         settings.write(f"[[webhook]]\nname = 'a'\nurl = 'http://127.0.0.1:{receiver.server_port}/'\n")
-        settings.write(f"secret_file = '{secret}'\ntext = true\nevents = {kinds}\n")
+        settings.write(f"secret_file = '{secret}'\ntext = true\nevents = {KINDS}\n")
     subprocess.run([STENTOR, "reload"], check=True, stdout=subprocess.DEVNULL)
     return receiver
 
@@ -77,7 +77,8 @@ def main() -> None:
     assert [webhook.name for webhook in entries("webhook.list")] == ["a"]
     assert entries("client.list.page", jid=NURSE) == []
 
-    while len(EVENTS) < 5:
+    # A room's notices cause events too, so a kind can come more than once.
+    while len({type(event) for event in EVENTS}) < len(KINDS):
         count = len(EVENTS)
         receiver.handle_request()
         assert len(EVENTS) > count, f"an event is missing, or does not fit the description: {EVENTS}"
