@@ -36,7 +36,14 @@ async function story(step) {
 
   await press(page, "Accounts");
   await page.type("input[type=search]", "Tyb");
-  await page.waitForFunction(() => document.querySelectorAll("#results tbody tr").length === 1);
+  await page.waitForFunction(() => {
+    // The first search starts to build the index. If that takes long, the page asks for another search.
+    const remark = document.querySelector("#results .remark");
+    if (!remark?.textContent.includes("still being indexed")) return document.querySelectorAll("#results tbody tr").length === 1;
+    remark.remove();
+    document.querySelector("input[type=search]").dispatchEvent(new Event("input", { bubbles: true }));
+    return false;
+  });
   await press(page, guest);
   await fits(page, "account");
   step("the search has found the account");
