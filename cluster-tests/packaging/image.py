@@ -70,7 +70,7 @@ def console_opens_in_a_browser(container: Container) -> None:
 with Trial() as trial:
     trial.step(compose_accepts_both_files)
     trial.step(console_is_off_until_named, trial)
-    # With the lines that compose.yaml offers for the console.
+    # With the lines that compose.yaml offers for the console and for calls.
     server = service(re.sub(r"(?m)^( +)#(?! )", r"\1", (ROOT / "compose.yaml").read_text()))
     assert {f"{port['target']}/tcp" for port in server["ports"]} == set(IMAGE["ExposedPorts"]), server
     # The browser of the tests resolves no names.
