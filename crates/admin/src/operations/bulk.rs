@@ -322,17 +322,14 @@ fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Resu
     }
 }
 
-/// The problem of a row whose name is reserved, if it is.
-async fn reservation(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<&'static str>> {
-    if context.providers.is_reserved(jid).await? {
-        return Ok(Some(
-            "this account was removed, so its name is reserved; to reuse the name, create the account separately",
-        ));
-    }
+/// The warnings about the name of an account that is about to be created.
+async fn name_warnings(context: &AdminContext, jid: &BareJid) -> OperationResult<Vec<String>> {
+    let mut warnings: Vec<String> = users::spelling_warning(jid).into_iter().collect();
     if context.administration.is_reserved_by_invitation(jid).await.map_err(ControlError::unexpected)? {
-        return Ok(Some("an invitation reserves this name; delete the invitation, or choose another name"));
+        warnings
+            .push("an invitation reserves this name, and stops working once the account exists".to_owned());
     }
-    Ok(None)
+    Ok(warnings)
 }
 
 /// Checks the person's name and the names of the groups.
@@ -417,26 +414,25 @@ impl BulkReport {
         let new: Vec<_> =
             rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();
         self.existing += (rows.len() - new.len()) as u64;
-        let reserved = try_join_all(new.iter().map(|(_, jid)| reservation(context, jid))).await?;
+        let reserved = try_join_all(new.iter().map(|(_, jid)| context.providers.is_reserved(jid))).await?;
         let mut free = Vec::new();
         let mut accepted = rows.clone();
-        for (candidate @ (row, jid), problem) in new.into_iter().zip(reserved) {
-            if let Some(problem) = problem {
-                self.add_bad(BadRow {
-                    line: row.line,
-                    jid: Some(jid.to_string()),
-                    problem: problem.to_owned(),
-                });
+        for (candidate @ (row, jid), is_reserved) in new.into_iter().zip(reserved) {
+            if is_reserved {
+                let problem = "this account was removed, so its name is reserved; to reuse the name, create \
+                         the account separately"
+                    .to_owned();
+                self.add_bad(BadRow { line: row.line, jid: Some(jid.to_string()), problem });
                 accepted.retain(|(_, other)| other != jid);
             } else {
-                if self.warnings.len() < BAD_ROWS_MAX
-                    && let Some(warning) = users::spelling_warning(jid)
-                {
-                    self.warnings.push(format!("line {}: {warning}", row.line));
-                }
                 free.push(candidate);
             }
         }
+        let warnings = try_join_all(free.iter().map(|(_, jid)| name_warnings(context, jid))).await?;
+        for ((row, _), warnings) in free.iter().zip(warnings) {
+            self.warnings.extend(warnings.iter().map(|warning| format!("line {}: {warning}", row.line)));
+        }
+        self.warnings.truncate(BAD_ROWS_MAX);
         if self.is_dry_run {
             self.created += free.len() as u64;
             return Ok(accepted);
