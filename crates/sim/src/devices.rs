@@ -15,6 +15,9 @@ pub(crate) struct DeviceChecker {
     pub has_node: bool,
     /// True if an item was sent after the end of faults and load.
     pub has_final_item: bool,
+    /// The messages that the node has sent as last items: the id of each, and its item. A client cannot always
+    /// recognize them, because its account replaces the node's delay if the clock was set back since the publication.
+    pub last_items: BTreeSet<(String, SimMessageId)>,
     /// True if inboxes can be full.
     allows_gaps: bool,
     /// The clients that have ever requested a subscription.

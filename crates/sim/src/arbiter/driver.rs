@@ -260,6 +260,7 @@ impl ArbiterDriver for SimDriver<'_> {
             sim.check_level_of_event(key);
             if let EntityEvent::Relay(stanza) = event {
                 sim.record_notification(stanza);
+                sim.record_last_item(stanza);
                 sim.history.record_transient_error(stanza, sim.queue.now());
             }
         }

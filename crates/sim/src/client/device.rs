@@ -36,6 +36,22 @@ fn item(text: &str) -> Option<SimMessageId> {
     Some(SimMessageId { client: client.parse().ok()?, n: n.parse().ok()? })
 }
 
+impl SimContext {
+    /// An entity has sent this stanza, which may be the node's last item. Only that has a delay of the service.
+    pub(crate) fn record_last_item(&mut self, stanza: &Stanza) {
+        let Some(devices) = &mut self.devices else { return };
+        let is_of_service = |delay: &str| delay.contains(&format!("from='pubsub.{DOMAIN}'"));
+        if !stanza.children().any(|child| child.is("delay", ns::DELAY) && is_of_service(child.bytes)) {
+            return;
+        }
+        let bytes = stanza.to_bytes();
+        let text = String::from_utf8_lossy(&bytes);
+        let Some((_, rest)) = text.split_once("<item id='") else { return };
+        let Some(id) = rest.split('\'').next().and_then(item) else { return };
+        devices.last_items.insert((stanza.id().unwrap_or_default().to_owned(), id));
+    }
+}
+
 impl SimClient {
     /// Two of three clients want carbons.
     pub(super) fn enable_carbons(&mut self, sim: &mut SimContext) {
@@ -150,11 +166,10 @@ impl SimClient {
             (Some((_, rest)), _) => {
                 sim.coverage.notifications += 1;
                 let Some(id) = rest.split('\'').next().and_then(item) else { return true };
-                let is_of_service = |delay: &str| delay.contains(&format!("from='pubsub.{DOMAIN}'"));
-                let mut delays = stanza.children().filter(|child| child.is("delay", ns::DELAY));
+                let message_id = stanza.id().unwrap_or_default().to_owned();
                 let notification = NodeNotification {
                     position: sim.history.position_in_node(id),
-                    is_last_item: delays.any(|delay| is_of_service(delay.bytes)),
+                    is_last_item: devices.last_items.contains(&(message_id, id)),
                     reports_gap: stanza.has_child("body", ns::CLIENT),
                 };
                 sim.coverage.last_items += u64::from(notification.is_last_item);
