@@ -106,7 +106,8 @@ fn storm_is_admitted_with_few_statements() {
         inside.extend(storm(&server, accounts, || {}));
         let statements = metric(&server, "stentor_store_statements_total") - before;
         println!("{statements} statements for {logins} logins");
-        assert!((1..=4 * logins).contains(&statements), "{statements} statements for {logins} logins");
+        // One of them is the second read of the credential, which catches a revocation before the bind.
+        assert!((1..=5 * logins).contains(&statements), "{statements} statements for {logins} logins");
     }
 
     // The database keeps clients waiting for longer than a login may take, and others wait behind them.
