@@ -36,11 +36,28 @@ const SECRET_TYPES: &[&str] = &[
 ];
 
 /// Comparisons that look like those of secrets but are not: the file, a part of the line, and the reason.
-const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[(
-    "crates/entities/src/room/timer.rs",
-    "as u64 == token",
-    "the token of a timer is a number, seen by the room alone",
-)];
+const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[
+    (
+        "crates/entities/src/room/timer.rs",
+        "as u64 == token",
+        "the token of a timer is a number, seen by the room alone",
+    ),
+    (
+        "crates/auth/src/known_client.rs",
+        "*token.credential == *digest",
+        "both digests come from the store, and a client chooses neither",
+    ),
+    (
+        "crates/entities/src/user/account/xep_0484_clients.rs",
+        "*token.number == *number",
+        "the session has read the number from the store, after the client proved its token",
+    ),
+    (
+        "crates/entities/src/room/messages/authors.rs",
+        "occupant_id(entry) ==",
+        "an occupant id is public; only the key that derives it is secret",
+    ),
+];
 
 fn shipped() -> impl Iterator<Item = &'static RepositoryFile> {
     rust_files().filter(|file| {
