@@ -58,6 +58,16 @@ pub(super) fn is_from_room(from: Option<&Jid>) -> bool {
     from.is_some_and(|from| from.bare() == room().as_str())
 }
 
+/// True once the clients send their last messages.
+fn is_final_phase(sim: &SimContext) -> bool {
+    sim.queue.now() > sim.plan.length + FINAL_MESSAGE_DELAY
+}
+
+/// True if the links between members hold fewer events than in production.
+fn has_small_links(sim: &SimContext) -> bool {
+    sim.plan.link_limits.events_max < LinkLimits::default().events_max
+}
+
 impl SimClient {
     pub(super) fn uses_room(&self) -> bool {
         self.index < OCCUPANTS && self.is_available
@@ -84,7 +94,7 @@ impl SimClient {
 
     /// Called after the end of faults and load: the client enters the room, and stays there.
     pub(super) fn remain_in_room(&mut self, sim: &mut SimContext) {
-        let is_late = sim.queue.now() > sim.plan.length + FINAL_MESSAGE_DELAY;
+        let is_late = is_final_phase(sim);
         match &mut self.room_state {
             Some(room_state) if room_state.is_joined => {
                 let nick = room_state.nick.clone();
@@ -125,7 +135,14 @@ impl SimClient {
         });
         let mut presence = Stanza::presence(PresenceType::Available);
         presence.set_id(Some(&sim.queue.now().to_string()));
-        presence.push(&ElementBuilder::new("x", ns::MUC).build());
+        let mut join = ElementBuilder::new("x", ns::MUC);
+        // The occupants and the history together can overflow a small link, which ends the session. A client that
+        // cannot resume would then log in and join again until the run ends.
+        if is_final_phase(sim) && has_small_links(sim) {
+            let history = ElementBuilder::new("history", ns::MUC).attr("maxstanzas", "0").build();
+            join = join.child(history.root());
+        }
+        presence.push(&join.build());
         self.send_to_room(presence, Some(&nick), sim);
     }
 
@@ -263,7 +280,7 @@ impl SimClient {
 pub(crate) fn check_room(clients: &[SimClient], sim: &mut SimContext) {
     // If a link is full, the room later sends the presence that a client has missed. That presence is lost if the
     // room's cluster member dies first.
-    let may_have_missed = sim.plan.link_limits.events_max < LinkLimits::default().events_max;
+    let may_have_missed = has_small_links(sim);
     let participants = || clients.iter().filter(|client| client.uses_room());
     let occupants = || {
         participants()
