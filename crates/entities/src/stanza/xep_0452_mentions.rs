@@ -1,4 +1,4 @@
-//! Reads the notifications of XEP-0452, with which a room forwards a message to a person whom it mentions.
+//! Reads the notifications of XEP-0452 0.2.2, with which a room forwards a message to a person whom it mentions.
 
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, ns};

@@ -1,4 +1,5 @@
-//! Decides which account gets a name at another server, which may spell several names alike: `straße` as `strasse`.
+//! Decides which account gets a name in an export (XEP-0227 1.1) for another server, which may spell several names
+//! alike: `straße` as `strasse`.
 
 use super::peers::ExportTarget;
 use crate::error::Result;

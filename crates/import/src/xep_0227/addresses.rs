@@ -1,5 +1,6 @@
-//! Addresses as Prosody and ejabberd prepare them: by RFC 6122, which refuses some that are valid here. Examples are a
-//! digit after right-to-left text, and for ejabberd an emoji. One such address can end ejabberd's whole import.
+//! Addresses in an export (XEP-0227 1.1), as Prosody and ejabberd prepare them: by RFC 6122, which refuses some that
+//! are valid here. Examples are a digit after right-to-left text, and for ejabberd an emoji. One such address can end
+//! ejabberd's whole import.
 
 use super::peers::ExportTarget;
 use crate::xml::{CLIENT, push_attribute, serialize};

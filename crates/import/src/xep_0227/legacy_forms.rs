@@ -1,5 +1,5 @@
-//! The avatar and the bookmarks of an account, for ejabberd. It loads no PEP nodes, but it loads the older forms of this
-//! data: the picture in the vCard (XEP-0398), and the bookmarks in private storage (XEP-0048).
+//! The avatar and the bookmarks in an export (XEP-0227 1.1) for ejabberd. It loads no PEP nodes, but it loads the older
+//! forms of this data: the picture in the vCard (XEP-0398), and the bookmarks in private storage (XEP-0048).
 
 use crate::report::MigrationReport;
 use crate::xml::{AVATAR_DATA, AVATAR_METADATA, VCARD, serialize};
