@@ -291,6 +291,7 @@ macro_rules! one_of {
         $(#[$doc])*
         #[derive(Debug)]
         #[allow(missing_docs, dead_code, reason = "a variant is explained by its type, which may have no field")]
+        #[allow(clippy::large_enum_variant, reason = "a value is matched right after it is decoded, and never stored")]
         $visibility enum $enum { $($type($type)),* }
 
         impl $crate::protocol::IqPayload for $enum {
