@@ -17,9 +17,14 @@ fn two_single_servers_agree_after_faults() {
 /// Every third run is free of faults.
 #[test]
 fn two_clusters_agree_after_faults() {
-    let run = |number| {
-        let (seed, is_fault_free) =
-            if number % 3 == 2 { (number / 3, true) } else { (number - number / 3, false) };
+    // Errors between the clusters are rare. Without a seed that has them, the series would need about 90 runs.
+    const SEED_WITH_ERRORS: u64 = 62;
+    let run = |number: u64| {
+        let (seed, is_fault_free) = match number.checked_sub(1) {
+            None => (SEED_WITH_ERRORS, false),
+            Some(number) if number % 3 == 2 => (number / 3, true),
+            Some(number) => (number - number / 3, false),
+        };
         run_seed(seed, SimOptions { members: 3, is_federated: true, is_fault_free, ..SimOptions::default() })
     };
     let is_reached = |coverage: &Coverage| {
@@ -32,5 +37,5 @@ fn two_clusters_agree_after_faults() {
             coverage.remote_contacts,
         ])
     };
-    check(seed_count(6, 18), run, is_reached);
+    check(seed_count(7, 19), run, is_reached);
 }
