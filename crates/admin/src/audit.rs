@@ -45,7 +45,7 @@ pub struct AuditEvent {
 }
 
 impl AuditEvent {
-    /// What the action was about, for people. It has the domain unless the room or the account shows it.
+    /// The targets of the action, for display. They include the domain unless the room or the account implies it.
     pub fn subjects(&self) -> Vec<&str> {
         let account_domain = self.account.as_deref().and_then(|account| account.rsplit('@').next());
         let is_domain_evident = self.room.is_some() || account_domain == self.domain.as_deref();

@@ -37,7 +37,7 @@ pub(crate) struct VoiceTable {
     decisions: BTreeMap<BareJid, bool>,
     /// The people with a pending request for voice, and the time of the request, on the monotonic clock.
     requests: BTreeMap<BareJid, u64>,
-    /// The same for the undecided requests that were stored for offline moderators. These remain when a person leaves.
+    /// The senders and times of pending requests that are stored for offline moderators. An entry stays if its sender leaves.
     stored_requests: BTreeMap<BareJid, u64>,
 }
 

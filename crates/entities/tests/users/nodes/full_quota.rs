@@ -1,4 +1,4 @@
-//! What a node's messages leave behind when they do not fit into an account's offline storage.
+//! Notices for an account whose offline storage is too full for a node's messages.
 
 use super::*;
 use stentor_entities::UserLimits;

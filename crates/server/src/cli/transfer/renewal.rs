@@ -164,7 +164,7 @@ pub(super) struct IncrementalImport<'a> {
     kinds: BTreeSet<TransferRecordKind>,
     /// The server's offline messages that have not been seen as offline messages in the source yet. Maps alias to entry.
     waiting: BTreeMap<String, u64>,
-    /// The number of the source's next offline messages that a client may have fetched here since an earlier run.
+    /// How many of the source's next offline messages an earlier run imported. A client may have fetched them since.
     fetchable: usize,
     /// The number of records in the batches so far.
     pieces: u64,
