@@ -74,6 +74,8 @@ pub(crate) struct Scenario {
     pub(crate) delayed: Option<Vec<(EntityKey, EntityEvent)>>,
     /// If set, the queries of this entity fail once it is loaded.
     pub(crate) fails_queries: Option<EntityKey>,
+    /// If set, the results of queries wait here.
+    held_results: Option<Vec<(EntityKey, EntityEvent)>>,
     /// The entity whose next commit the store refuses.
     rejects_commit: Option<EntityKey>,
     /// Epochs of users that have moved. All others have epoch 1.
@@ -127,6 +129,7 @@ impl Scenario {
             failing_link: None,
             delayed: None,
             fails_queries: None,
+            held_results: None,
             rejects_commit: None,
             epochs: BTreeMap::new(),
             serial: 0,
@@ -324,6 +327,21 @@ impl Scenario {
         self.rejects_commit = Some(key(jid));
     }
 
+    /// Runs `start`, and then `meanwhile`. The results of the queries of `start` arrive only after both.
+    pub(crate) fn with_slow_queries(
+        &mut self,
+        start: impl FnOnce(&mut Self),
+        meanwhile: impl FnOnce(&mut Self),
+    ) {
+        self.held_results = Some(Vec::new());
+        start(self);
+        let results = self.held_results.take().unwrap();
+        assert!(!results.is_empty(), "the store was not queried");
+        meanwhile(self);
+        self.events.extend(results);
+        self.run();
+    }
+
     /// Lets time pass, and runs the timers that are due.
     pub(crate) fn advance_time(&mut self, seconds: u64) {
         let end = self.now.monotonic + seconds * 1_000;
@@ -467,7 +485,11 @@ impl Scenario {
                     if let QueryResult::Records(records) = query_result { records.len() } else { 1 }
                 };
                 self.records_read += query_result.iter().map(count).sum::<usize>();
-                self.events.push_back((key.clone(), EntityEvent::Rows(token, query_result)));
+                let result = (key.clone(), EntityEvent::Rows(token, query_result));
+                match &mut self.held_results {
+                    Some(held) => held.push(result),
+                    None => self.events.push_back(result),
+                }
             }
             OutgoingEffect::Call(notice) if is_account_notice(&notice) => {}
             OutgoingEffect::Call(request) => self.calls.push(request),

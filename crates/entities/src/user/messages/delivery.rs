@@ -103,8 +103,9 @@ impl User {
         };
         // A message to another resource is for one client, and not for each later one.
         let is_its_own = waiting.addressed_resource.as_deref().is_none_or(|name| name == resource.name());
-        let is_offered = waiting.is_shared || resource.offered.contains(&id);
-        let is_offered = is_offered && !waiting.is_delivered && resource.session.is_some();
+        let is_shared = waiting.is_shared && resource.session.is_some();
+        // An offer outlasts a lost connection. Otherwise newer entries would be queued for the stream first.
+        let is_offered = (is_shared || resource.offered.contains(&id)) && !waiting.is_delivered;
         (waiting.is_free() || is_offered || (is_its_own && id > resource.log_position))
             && self.is_for(id, index)
     }
@@ -352,6 +353,15 @@ impl User {
         }
     }
 
+    /// True if a page that begins at `first` could overtake older entries, and has to be read again.
+    ///
+    /// An older entry can become due during the query: the client sends its presence, or another stream ends or loses
+    /// its connection. And a stream without a connection would skip the entries that other streams share.
+    fn is_page_outdated(&self, first: LogId, index: usize) -> bool {
+        let is_disconnected = self.resources.get(index).is_some_and(|resource| resource.session.is_none());
+        is_disconnected || self.next_for(index).is_some_and(|next| next < first)
+    }
+
     /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
@@ -360,6 +370,8 @@ impl User {
             DeliveryMode::CatchingUp(queried) => queried,
             DeliveryMode::Silent | DeliveryMode::AwaitingPresence | DeliveryMode::Live => None,
         };
+        let is_outdated = queried.is_some_and(|first| self.is_page_outdated(first, index));
+        let rows = if is_outdated { None } else { rows };
         for row in rows.into_iter().flatten() {
             if self.resources.get(index).is_none_or(|resource| resource.is_behind(&self.hosts.limits)) {
                 break;

@@ -60,6 +60,56 @@ fn login_during_dead_connection_keeps_message_order() {
     assert_eq!(bodies(&mut scenario, LAPTOP), ["full"]);
 }
 
+/// The laptop's page begins at the message to its full address. Its presence then makes an older message due.
+#[test]
+fn presence_during_a_query_keeps_message_order() {
+    let mut scenario = Scenario::online(&[PHONE, BOB]);
+    scenario.enables_sm(PHONE, true);
+    scenario.connects(LAPTOP);
+    scenario.enables_sm(LAPTOP, true);
+    writes(&mut scenario, ACCOUNT, "first");
+    writes(&mut scenario, LAPTOP, "second");
+    writes(&mut scenario, ACCOUNT, "third");
+    scenario.loses_connection(LAPTOP);
+    scenario.connects(LAPTOP);
+    scenario.with_slow_queries(
+        |scenario| scenario.enables_sm(LAPTOP, true),
+        |scenario| scenario.sends(LAPTOP, "<presence/>"),
+    );
+    assert_eq!(bodies(&mut scenario, LAPTOP), ["first", "second", "third"]);
+}
+
+/// The laptop's page begins at the message to the account. The end of the tablet's stream then returns an older one.
+#[test]
+fn end_of_another_stream_during_a_query_keeps_message_order() {
+    const TABLET: &str = "alice@a.example/tablet";
+    let mut scenario = Scenario::online(&[TABLET, BOB]);
+    scenario.enables_sm(TABLET, true);
+    writes(&mut scenario, TABLET, "first");
+    writes(&mut scenario, ACCOUNT, "second");
+    scenario.connects(LAPTOP);
+    scenario.enables_sm(LAPTOP, true);
+    scenario.with_slow_queries(
+        |scenario| scenario.sends(LAPTOP, "<presence/>"),
+        |scenario| scenario.closes(TABLET),
+    );
+    assert_eq!(bodies(&mut scenario, LAPTOP), ["first", "second"]);
+}
+
+#[test]
+fn lost_connection_during_a_query_keeps_message_order() {
+    let mut scenario = new_scenario();
+    scenario.connects(LAPTOP);
+    scenario.enables_sm(LAPTOP, true);
+    scenario.with_slow_queries(
+        |scenario| scenario.sends(LAPTOP, "<presence/>"),
+        |scenario| scenario.loses_connection(LAPTOP),
+    );
+    writes(&mut scenario, ACCOUNT, "later");
+    scenario.resumes(LAPTOP, 0);
+    assert_eq!(bodies(&mut scenario, LAPTOP), ["bare", "later"]);
+}
+
 #[test]
 fn resumed_stream_gets_no_stranded_message_twice() {
     let mut scenario = new_scenario();
