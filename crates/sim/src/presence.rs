@@ -1,10 +1,14 @@
 //! Checks the presence that clients receive. Nobody may be reported as offline whose stream is kept or resumed. There
-//! are two exceptions. Live members may be unable to reach each other for longer than a slot's owner waits for
-//! sessions. Or a user entity is lost that alone knew of a stream which waits to be resumed (decision 0014).
+//! are three exceptions (decision 0014):
+//!
+//! - Live members cannot reach each other for longer than a slot's owner waits for sessions.
+//! - A link that is down has no room for a message to a session whose stream cannot be resumed.
+//! - A user entity is lost that alone knew of a stream which waits to be resumed.
 
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use stentor_engine::SessionKey;
 
 /// The time during which a client is available. It ends when the client sends unavailable presence, or when its stream
 /// is abandoned.
@@ -36,6 +40,8 @@ struct ActivePresence {
     account: u64,
     /// True if a slot's owner has wrongly counted the client's session as lost.
     was_partitioned: bool,
+    /// True if a user entity has ended the client's resource, and its session has attached again without knowing that.
+    was_aborted: bool,
     /// The reports that it has ended: when, and to which client.
     unavailable_reports: Vec<(u64, usize)>,
 }
@@ -48,6 +54,8 @@ pub(crate) struct PresenceChecker {
     current: BTreeMap<usize, ActivePresence>,
     /// Pairs of accounts of which one has cancelled a subscription to the other.
     unsubscribed: BTreeSet<(u64, u64)>,
+    /// The sessions that were aborted because a link was down and full.
+    aborted_sessions: BTreeSet<SessionKey>,
 }
 
 impl PresenceChecker {
@@ -58,6 +66,7 @@ impl PresenceChecker {
             number: self.periods,
             account,
             was_partitioned: false,
+            was_aborted: false,
             unavailable_reports: Vec::new(),
         };
         self.current.insert(client, presence);
@@ -81,6 +90,25 @@ impl PresenceChecker {
         }
     }
 
+    /// A message to this session has found no room on a link that is down. Its user entity gives the session up, and
+    /// the message that ends the session may never arrive.
+    pub(crate) fn on_session_aborted(&mut self, session: SessionKey) {
+        self.aborted_sessions.insert(session);
+    }
+
+    /// A client's session has attached to the next user entity. If the session was aborted and its stream cannot be
+    /// resumed, the previous entity was right to report the client as offline.
+    pub(crate) fn on_attached(&mut self, client: usize, session: SessionKey, is_resumable: bool) {
+        let was_aborted = self.aborted_sessions.remove(&session);
+        if was_aborted
+            && !is_resumable
+            && let Some(current) = self.current.get_mut(&client)
+        {
+            current.was_aborted = true;
+            current.unavailable_reports.clear();
+        }
+    }
+
     /// True if the client's user entity may not know of the presence period.
     pub(crate) fn is_unconfirmed(&self, client: usize) -> bool {
         self.current.get(&client).is_some_and(|current| current.was_partitioned)
@@ -98,7 +126,9 @@ impl PresenceChecker {
             None => coverage.unavailable_seen += 1,
             Some(current) if self.unsubscribed.contains(&(account, current.account)) => {}
             // The user entity may have waited for this client since.
-            Some(current) if current.was_partitioned => coverage.unavailable_partitioned += 1,
+            Some(current) if current.was_partitioned || current.was_aborted => {
+                coverage.unavailable_partitioned += 1
+            }
             Some(current) => {
                 // The client itself may not know it yet.
                 coverage.unavailable_early += 1;

@@ -237,7 +237,14 @@ impl SimProcess {
                 }
                 Ok(items) | Err(items) => items,
             };
-            unsent.extend(items.into_iter().map(|item| (from, item)));
+            for item in items {
+                if let ToMember::Session { owner: Some(_), session, .. } = &item
+                    && !self.links.is_up(to)
+                {
+                    sim.presence.on_session_aborted(*session);
+                }
+                unsent.push((from, item));
+            }
         }
         unsent
     }

@@ -6,7 +6,7 @@ use crate::client::account;
 use crate::context::SimMessageId;
 use crate::coverage::Coverage;
 use crate::presence::PresenceChecker;
-use stentor_engine::{EntityKey, LogId};
+use stentor_engine::{EntityKey, LogId, MemberId, SessionKey};
 use stentor_xmpp::Stanza;
 
 const SENDER: usize = 0;
@@ -74,6 +74,24 @@ fn false_unavailable_presence_is_detected() {
     presence.on_unavailable(SENDER);
     presence.on_unavailable_seen(9, (RECEIVER, 1), period, &mut coverage);
     assert_eq!(presence.check_final(), None, "it has gone");
+}
+
+#[test]
+fn aborted_session_may_be_reported_offline_only_if_it_cannot_resume() {
+    let session = |serial| SessionKey { member: MemberId(1), arbiter: 0, serial };
+    let is_allowed = |attached: SessionKey, is_resumable: bool| {
+        let mut presence = PresenceChecker::default();
+        let mut coverage = Coverage::default();
+        let period = presence.on_available(SENDER, 0);
+        presence.on_session_aborted(session(1));
+        presence.on_unavailable_seen(7, (RECEIVER, 1), period, &mut coverage);
+        presence.on_attached(SENDER, attached, is_resumable);
+        presence.on_unavailable_seen(9, (RECEIVER, 1), period, &mut coverage);
+        presence.check_final().is_none()
+    };
+    assert!(is_allowed(session(1), false));
+    assert!(!is_allowed(session(1), true), "its stream has to wait for resumption");
+    assert!(!is_allowed(session(2), false), "another session was aborted");
 }
 
 #[test]

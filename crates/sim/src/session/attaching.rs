@@ -31,6 +31,7 @@ impl SimSession {
         self.is_attaching = false;
         self.before = self.outbound;
         attached.on_attached(attachment, inbound);
+        sim.presence.on_attached(self.client, self.key, attached.stream().is_some());
         if let Some(event) = attached.pending_enable_request() {
             self.send_to_user(event, sim);
         }
