@@ -22,6 +22,7 @@ mod entity_actor;
 mod federation;
 mod groups;
 mod injected_bugs;
+mod invitations;
 mod late_handler;
 mod level;
 pub mod limits;

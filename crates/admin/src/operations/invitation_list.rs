@@ -1,7 +1,8 @@
 //! `stentor invitation`: lists and revokes invitations.
 //!
 //! A host stores the invitations that create an account. An account stores the tokens that make somebody its contact.
-//! An invitation with a contact is stored in both places.
+//! An invitation with a contact is stored in both places. If the contact belongs to another host, the invitation is
+//! valid only while the contact has its token.
 
 use std::fmt;
 use std::str::FromStr;
@@ -127,6 +128,13 @@ async fn query_invitations(
     Ok(context.run_task(issuer, task).await?.unwrap_or_default())
 }
 
+/// True if an account has the token of the invitation with this id.
+pub(super) async fn has_token(context: &AdminContext, account: &BareJid, id: &str) -> OperationResult<bool> {
+    let task = AdminCommand::Invitations { contact: None, after: None, limit: u32::MAX };
+    let page = query_invitations(context, &EntityKey::User(account.clone()), task).await?;
+    Ok(page.entries.iter().any(|invited| invited.id == id))
+}
+
 impl PerHostList for List {
     type Entry = InvitationEntry;
 
@@ -151,6 +159,16 @@ impl PerHostList for List {
             if let Some(name) = invited.name.as_deref()
                 && let Ok(account) = BareJid::new(Some(name), host.jid().domain())
                 && exists(context, &account).await?
+            {
+                continue;
+            }
+            // A revoked invitation from another host's account stays listed only if it reserves a name, so that an
+            // operator can free the name.
+            if invited.name.is_none()
+                && let Some(contact) = invited.contact.as_deref()
+                && let Ok(contact) = BareJid::parse(contact)
+                && contact.domain() != host.jid().domain()
+                && matches!(has_token(context, &contact, &invited.id).await, Ok(false))
             {
                 continue;
             }

@@ -5,11 +5,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::RegistrationPolicy;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_entities::admin_tasks::invitation_id;
 use stentor_entities::invitation_uri;
-use stentor_entities::protocol::invitations::CreateInvitation;
+use stentor_entities::protocol::invitations::{CreateInvitation, RedeemInvitation};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
+use super::invitation_list::has_token;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
@@ -125,6 +127,15 @@ impl Operation for Invite {
                 .attr("ends", ends.to_string())
                 .build();
             context.send_iq(EntityKey::User(contact.0.clone()), IqType::Set, &expect).await?;
+            // An account at its limit has not stored the token, and another host would refuse the link.
+            let is_for_other_host = is_open && contact.domain() != host.domain();
+            if is_for_other_host && !has_token(context, &contact.0, &invitation_id(&token)).await? {
+                context.send_request(&host, RedeemInvitation { token }).await?;
+                return Err(ControlError::refused(format!(
+                    "{contact} has too many open invitations to invite somebody to {host}; delete some of \
+                     them, or invite without a contact"
+                )));
+            }
         }
         Ok(InvitationDetails {
             uri: invitation_uri(host.as_str(), &token, name.as_deref(), contact, is_open),

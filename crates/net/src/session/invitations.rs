@@ -60,10 +60,15 @@ impl SessionServices {
     /// Looks up a valid invitation of this host.
     ///
     /// # Errors
-    /// `item-not-found` if it is unknown, was used, or has expired.
+    /// `item-not-found` if it is unknown, was used or revoked, or has expired.
     pub async fn invitation(&self, host: &str, token: &str) -> Result<InvitationDetails, StanzaCondition> {
         let host = BareJid::parse(host).map_err(|_| StanzaCondition::ItemNotFound)?;
-        send_request(&self.runtime, &host, GetInvitation { token: token.into() }).await
+        let details = send_request(&self.runtime, &host, GetInvitation { token: token.into() }).await?;
+        let contact = details.contact.as_deref().and_then(|contact| BareJid::parse(contact).ok());
+        if let Some(contact) = contact {
+            check_not_revoked(&self.runtime, &host, &contact, token).await?;
+        }
+        Ok(details)
     }
 
     /// Creates the account of an invited guest who has no stream. The rules are those for a client, and the attempt
@@ -110,7 +115,15 @@ impl InvitationClaim {
             .unwrap_or_default();
         let contact = contact.and_then(|contact| BareJid::parse(&contact).ok());
         let groups = groups.unwrap_or_default().into();
-        Ok(Self { host, token, contact, groups })
+        let claim = Self { host, token, contact, groups };
+        if let (Some(contact), Some(token)) = (&claim.contact, &claim.token) {
+            let checked = check_not_revoked(runtime_handle, &claim.host, contact, token).await;
+            if let Err(condition) = checked {
+                claim.end(runtime_handle, account, false).await;
+                return Err(condition);
+            }
+        }
+        Ok(claim)
     }
 
     /// Redeems or releases the invitation. Must be called after the account was created or refused.
@@ -151,6 +164,24 @@ impl InvitationClaim {
                 );
             }
         }
+    }
+}
+
+/// Checks an invitation to `host` in the name of `contact`. A revocation reaches only the contact and its own host. So
+/// an invitation to another host is valid only while the contact has its token.
+async fn check_not_revoked(
+    runtime_handle: &RuntimeHandle,
+    host: &BareJid,
+    contact: &BareJid,
+    token: &str,
+) -> Result<(), StanzaCondition> {
+    if contact.domain() == host.domain() {
+        return Ok(());
+    }
+    match runtime_handle.has_invitation_token(contact, token).await {
+        Some(true) => Ok(()),
+        Some(false) => Err(StanzaCondition::ItemNotFound),
+        None => Err(StanzaCondition::InternalServerError),
     }
 }
 

@@ -57,6 +57,31 @@ fn reset_link_sets_one_password() {
 }
 
 #[test]
+fn invitation_to_another_domain_ends_with_the_inviters_access() {
+    let console = ConsoleFixture::with(&[("STENTOR__LIMITS__REGISTRATIONS_PER_HOUR_MAX", "100")]);
+    let sign_up = |link: &str, name: &str| {
+        let form = format!("username={name}&password=a+long+password&repeated=a+long+password");
+        exchange(console.server.web.unwrap(), &format!("POST {link}"), OWN_SITE, &form).status
+    };
+    let commands =
+        ["user disable", "user passwd --password another-one", "user delete -y", "invitation delete -y --contact"];
+    for (number, command) in commands.iter().enumerate() {
+        let inviter = format!("lead{number}@example.org");
+        console.server.ensure_account(&inviter);
+        let invite = format!("invite {inviter} --host example.net");
+        assert_eq!(sign_up(&console.link(&invite), &format!("early{number}")), 200, "{command}");
+        let link = console.link(&invite);
+        let command = format!("{command} {inviter}");
+        let output = console.server.command(&command.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{command}: {output:?}");
+        assert_eq!(sign_up(&link, &format!("late{number}")), 404, "{command}");
+        let listed = console.server.run_json(&["invitation", "list"]);
+        assert!(listed.as_array().unwrap().is_empty(), "{command}: {listed}");
+    }
+    console.stop(&[]);
+}
+
+#[test]
 fn pages_use_browser_language_and_operator_branding() {
     let logo = tempfile::Builder::new().suffix(".svg").tempfile().unwrap();
     std::fs::write(&logo, "<svg/>").unwrap();

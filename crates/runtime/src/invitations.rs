@@ -1,0 +1,22 @@
+//! Requests to the account in whose name an invitation was issued.
+
+use crate::RuntimeHandle;
+use stentor_engine::{CommandReply, EntityKey};
+use stentor_entities::admin_tasks::{AdminCommand, InvitationPage, invitation_id, parse_response};
+use stentor_xmpp::BareJid;
+
+impl RuntimeHandle {
+    /// True if an account exists and still has the token of an invitation in its name. `None` if it has not responded.
+    pub async fn has_invitation_token(&self, account: &BareJid, token: &str) -> Option<bool> {
+        let command = AdminCommand::Invitations { contact: None, after: None, limit: u32::MAX }.to_command();
+        match self.request(EntityKey::User(account.clone()), command).await? {
+            CommandReply::NotFound => Some(false),
+            CommandReply::Response(response) if !response.is_error() => {
+                let page: InvitationPage = parse_response(&response)?;
+                let id = invitation_id(token);
+                Some(page.entries.iter().any(|invitation| invitation.id == id))
+            }
+            _ => None,
+        }
+    }
+}
