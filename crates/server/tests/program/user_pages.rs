@@ -63,8 +63,12 @@ fn invitation_to_another_domain_ends_with_the_inviters_access() {
         let form = format!("username={name}&password=a+long+password&repeated=a+long+password");
         exchange(console.server.web.unwrap(), &format!("POST {link}"), OWN_SITE, &form).status
     };
-    let commands =
-        ["user disable", "user passwd --password another-one", "user delete -y", "invitation delete -y --contact"];
+    let commands = [
+        "user disable",
+        "user passwd --password another-one",
+        "user delete -y",
+        "invitation delete -y --contact",
+    ];
     for (number, command) in commands.iter().enumerate() {
         let inviter = format!("lead{number}@example.org");
         console.server.ensure_account(&inviter);
