@@ -134,7 +134,8 @@ fn login(
 }
 
 /// Makes room for another installation by evicting the least recently seen one. Removed installations go first,
-/// then unused ones. `credential` is the digest of the account's credential, if it is known.
+/// then unused ones. One with a push registration stays, since its record is needed to list and remove it. An account
+/// has fewer registrations than records. `credential` is the digest of the account's credential, if it is known.
 fn evict_one(
     user: &User,
     now: u64,
@@ -146,11 +147,13 @@ fn evict_one(
         client.valid_tokens(now, credential).next().is_some()
             || user.resources.iter().any(|resource| belongs_to(resource.name(), client))
     };
+    let registrations = user.all_listeners().wakeable();
+    let has_push =
+        |client: &KnownClient| registrations.iter().any(|wakeable| belongs_to(wakeable.client, client));
     let clients =
         records.iter().map(|record| (record, KnownClient::from_json(&record.value).unwrap_or_default()));
-    let Some((record, client)) = clients.min_by_key(|(_, client)| (is_in_use(client), client.seen)) else {
-        return;
-    };
+    let evicted = clients.min_by_key(|(_, client)| (has_push(client), is_in_use(client), client.seen));
+    let Some((record, client)) = evicted else { return };
     effects.delete(CLIENTS, record.key.clone());
     if is_in_use(&client) {
         let name = client.device.or(client.software).unwrap_or_else(|| record.key.clone());

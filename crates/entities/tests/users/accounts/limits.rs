@@ -1,6 +1,7 @@
 //! Account limits that reject no request. The user gets a notice, or else the operator gets a warning.
 
 use crate::Scenario;
+use crate::listeners::push::ENABLE;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_xmpp::Stanza;
 
@@ -35,6 +36,20 @@ fn list(count: usize, entry: impl Fn(usize) -> String) -> String {
 
 fn notice(words: &str) -> String {
     format!("<message …from='a.example' type='headline'><body>…{words}…</body></message>")
+}
+
+#[test]
+fn device_with_a_push_registration_is_not_forgotten() {
+    const PHONE: &str = "alice@a.example/app.phone";
+    let mut scenario = Scenario::online(&[PHONE]);
+    logs_in(&mut scenario, "phone", false);
+    scenario.sends(PHONE, ENABLE);
+    scenario.closes(PHONE);
+    for number in 0..50 {
+        logs_in(&mut scenario, &format!("app{number}"), true);
+    }
+    let devices = operator_request(&mut scenario, "<clients xmlns='urn:stentor:clients:1'/>");
+    assert!(devices.contains("id='phone'") && !devices.contains("id='app0'"), "{devices}");
 }
 
 #[test]
