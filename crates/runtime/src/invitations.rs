@@ -19,4 +19,14 @@ impl RuntimeHandle {
             _ => None,
         }
     }
+
+    /// Makes an account forget the token of an invitation in its name. Returns false if that has failed.
+    pub async fn revoke_invitation_token(&self, account: &BareJid, token: &str) -> bool {
+        let command = AdminCommand::Revoke(vec![invitation_id(token)]).to_command();
+        match self.request(EntityKey::User(account.clone()), command).await {
+            Some(CommandReply::NotFound) => true,
+            Some(CommandReply::Response(response)) => !response.is_error(),
+            _ => false,
+        }
+    }
 }

@@ -33,6 +33,8 @@ elements! { "urn:stentor:invitations:1";
     AccountRemovalNotice = "removed" {}
     /// From an account to its host: its generation has ended. Format level 3.
     GenerationEndNotice = "ended" {}
+    /// From an account to its host, or the reverse: the sender has used up or refused this token. Format level 4.
+    InvitationEndNotice = "invalid" { token: String }
 }
 
 one_of! {

@@ -128,7 +128,8 @@ impl InvitationClaim {
 
     /// Redeems or releases the invitation. Must be called after the account was created or refused.
     pub(super) async fn end(self, runtime_handle: &RuntimeHandle, account: &BareJid, is_created: bool) {
-        let Some(token) = self.token.map(String::from) else { return };
+        let Some(own_token) = self.token else { return };
+        let token = own_token.to_string();
         let ended = match is_created {
             true => send_request(runtime_handle, &self.host, RedeemInvitation { token }).await,
             false => send_request(runtime_handle, &self.host, ReleaseInvitation { token }).await,
@@ -163,6 +164,13 @@ impl InvitationClaim {
                     "could not add the contact of an invitation; add it with `stentor contact add`"
                 );
             }
+        }
+        if !runtime_handle.revoke_invitation_token(&contact, &own_token).await {
+            tracing::warn!(
+                account = %contact,
+                "could not mark an invitation as used; check `stentor invitation list --contact`, and \
+                 delete it if it is still open"
+            );
         }
     }
 }

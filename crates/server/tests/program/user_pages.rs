@@ -74,6 +74,8 @@ fn invitation_to_another_domain_ends_with_the_inviters_access() {
         console.server.ensure_account(&inviter);
         let invite = format!("invite {inviter} --host example.net");
         assert_eq!(sign_up(&console.link(&invite), &format!("early{number}")), 200, "{command}");
+        let listed = console.server.run_json(&["invitation", "list", "--contact", &inviter]);
+        assert!(listed.as_array().unwrap().is_empty(), "the inviter keeps no used token: {listed}");
         let link = console.link(&invite);
         let command = format!("{command} {inviter}");
         let output = console.server.command(&command.split(' ').collect::<Vec<_>>());

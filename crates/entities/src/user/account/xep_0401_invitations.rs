@@ -2,20 +2,21 @@
 //! a guest can create an account though registration is closed (XEP-0445). The host's own entity stores them.
 //! Operators create invitations. Users create them with a command ([`super::xep_0401_invite_command`]), if their guests
 //! may have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
-//! when the account exists.
+//! when the account exists, or when its token makes somebody a contact of the inviter.
 
 use super::invitation_records::{self as records, BATCH_SIZE, InvitationIndex, StoredInvitation};
 use super::removed_names;
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::{
-    ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationRequest, RedeemInvitation,
-    ReleaseInvitation, RevokeInvitations, UserInvite,
+    ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationEndNotice,
+    InvitationRequest, RedeemInvitation, ReleaseInvitation, RevokeInvitations, UserInvite,
 };
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
-use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
-use stentor_engine::{Effects, QueryResult};
-use stentor_xmpp::{StanzaCondition, StanzaError};
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive, respond_with};
+use crate::user::received::{FilterStep, ReceivedStanza};
+use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, Now, QueryResult};
+use stentor_xmpp::{BareJid, Jid, StanzaCondition, StanzaError};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[
@@ -33,6 +34,50 @@ const EXPIRY_BATCH_SIZE: usize = 8;
 /// Milliseconds for which a session can claim an invitation. If it creates no account in that time, the invitation is
 /// free again.
 const CLAIM_TTL: u64 = 60_000;
+
+impl User {
+    /// Notifies the host that a token of this account has made a contact, so that it no longer creates an account.
+    pub(crate) fn report_used_invitation(&mut self, now: Now, token: &str, effects: &mut Effects) {
+        if self.hosts.level < FormatLevel::V4 {
+            return;
+        }
+        let host = self.jid.to_domain();
+        let notice = InvitationEndNotice { token: token.into() }.to_message(&self.jid, &host);
+        self.delivery.post(now, EntityKey::User(host), notice, effects);
+    }
+
+    /// Notifies an account that this host has refused its invitation. The notice may be lost, since nobody has learned
+    /// the token, and it expires.
+    fn report_refused_invitation(&self, account: BareJid, token: &str, effects: &mut Effects) {
+        if self.hosts.level < FormatLevel::V4 {
+            return;
+        }
+        let notice = InvitationEndNotice { token: token.into() }.to_message(&self.jid, &account);
+        effects.send(EntityKey::User(account), EntityEvent::Relay(notice));
+    }
+
+    /// Handles an [`InvitationEndNotice`]: a host removes its invitation, and an account forgets its token.
+    pub(crate) fn handle_invitation_end(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let ReceivedStanza { now, stanza, .. } = received;
+        if !stanza.from().is_some_and(Jid::is_bare) {
+            return FilterStep::Continue;
+        }
+        let Some(InvitationEndNotice { token }) = InvitationEndNotice::from_stanza(stanza) else {
+            return FilterStep::Continue;
+        };
+        if self.jid.local().is_some() {
+            self.revoke_preauth_tokens(now, &[records::invitation_id(&token)], effects);
+        } else {
+            let request = RedeemInvitation { token }.to_command(&self.jid);
+            self.dispatch_iq(now, RequestOrigin::Server, IqTarget::Operator, &request, effects);
+        }
+        FilterStep::CONSUMED
+    }
+}
 
 /// Handles all requests about invitations. They run one at a time, since they read the records first.
 fn handle_request(_: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
@@ -127,6 +172,7 @@ fn decide(
                 .filter(|invitation| invitation.ends > now)
                 .count();
             if created >= INVITATIONS_OF_ACCOUNT_MAX {
+                user.report_refused_invitation(request.from.to_bare(), token, effects);
                 let text = format!(
                     "you already have {created} unused invitations; wait until one is used or expires"
                 );

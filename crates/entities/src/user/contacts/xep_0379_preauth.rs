@@ -129,6 +129,7 @@ impl User {
         if let Some(at) = at {
             self.preauth_tokens.tokens.remove(at);
             self.store_preauth_tokens(effects);
+            self.report_used_invitation(now, token, effects);
         }
         at.is_some()
     }

@@ -1,5 +1,6 @@
 //! XEP-0379: a person with the token of an invitation becomes a contact at once.
 
+use super::removed_names::grants;
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_xml::ElementBuilder;
@@ -41,4 +42,21 @@ fn invited_person_becomes_a_contact_both_ways() {
     scenario.sends(JULIET, "<iq type='get' id='r2'><query xmlns='jabber:iq:roster'/></iq>");
     let roster = scenario.take(JULIET).pop().unwrap();
     assert!(roster.contains("jid='romeo@b.example'") && roster.contains("subscription='both'"), "{roster}");
+}
+
+#[test]
+fn invitation_that_made_a_contact_creates_no_account() {
+    let mut scenario = Scenario::online(&[JULIET, ROMEO]);
+    let ends = (scenario.now.unix + 1_000_000).to_string();
+    for token in ["used", "open"] {
+        let attributes = format!("token='{token}' contact='juliet@a.example' ends='{ends}'");
+        assert!(grants(&mut scenario, "make", &attributes));
+        let expect =
+            ElementBuilder::new("expect", "urn:xmpp:pars:0").attr("token", token).attr("ends", &ends);
+        let request = Stanza::iq(IqType::Set, "1").with(&expect.build());
+        scenario.command("juliet@a.example", EntityCommand::Request(request));
+    }
+    assert!(subscribes(&mut scenario, "used").contains("type='subscribed'"));
+    assert!(!grants(&mut scenario, "claim", "token='used' name='tybalt'"));
+    assert!(grants(&mut scenario, "claim", "token='open' name='tybalt'"));
 }

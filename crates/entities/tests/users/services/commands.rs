@@ -2,6 +2,7 @@
 
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
+use stentor_entities::admin_tasks::{AdminCommand, InvitationPage};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Stanza};
 
@@ -160,6 +161,9 @@ fn invitation_from_a_user_allows_registration() {
     let responses: Vec<String> = (0..20).map(|_| runs(&mut scenario, invite, "")).collect();
     let refused = responses.iter().filter(|response| response.contains("<resource-constraint ")).count();
     assert_eq!(refused, 1, "{responses:?}");
+    let list = AdminCommand::Invitations { contact: None, after: None, limit: u32::MAX };
+    let open: InvitationPage = scenario.admin_command("romeo@a.example", list).unwrap();
+    assert_eq!(open.entries.len(), 20, "the account does not keep the refused one");
     // Clients cannot send this request to the host themselves.
     let request = "<invite xmlns='urn:stentor:invitations:1' token='mine' ends='9999999999999'/>";
     for client in [ROMEO, JULIET] {
