@@ -1,6 +1,6 @@
 //! Restore: creates a store from an export. The two can have different engines.
 
-use crate::backend::{StoreBackend, StoreError};
+use crate::backend::{StoreBackend, StoreError, StoreReader};
 use crate::compression;
 use crate::directory::{StoreDirectory, StoreDirectoryError};
 use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSION_MAX, VERSIONS};
@@ -10,6 +10,7 @@ use crate::restore_lanes::{self, RestoreBatcher};
 use crate::row::OwnedRow;
 use crate::store::{StorageEngine, StoreConfig, StoreOpenError, open_backend};
 use sha2::{Digest, Sha256};
+use std::fmt;
 use std::fs;
 use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
@@ -156,31 +157,68 @@ fn import_draft(
 /// The store is not empty, the export is invalid, or the engine failed. Except after [`RestoreError::HasRows`], the
 /// store has some of the rows.
 pub fn restore(backend: &mut dyn StoreBackend, from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
-    restore_with(backend, from, || Ok(()))
+    let prepared = PreparedRestore::new(&*backend.reader(), from)?;
+    prepared.write_rows(backend, || Ok(()))
 }
 
-/// Like [`restore`], but calls `before_rows` once the store and the first line are accepted.
-///
-/// # Errors
-/// As for [`restore`], or `before_rows` failed.
-pub fn restore_with(
-    backend: &mut dyn StoreBackend,
-    from: impl BufRead,
-    before_rows: impl FnOnce() -> Result<(), StoreError>,
-) -> Result<RestoreSummary, RestoreError> {
+/// A restore whose store was empty, and whose export has a valid first line. These checks need only a reader. Opening a
+/// shared store for writing locks out the server that uses it, so a refused restore must not get that far.
+pub struct PreparedRestore<R> {
+    reader: ExportLineReader<R>,
+    level: FormatLevel,
+}
+
+impl<R: BufRead> PreparedRestore<R> {
+    /// Checks the store, and reads the first line of the export. Nothing is changed.
+    ///
+    /// # Errors
+    /// The store is not empty, the first line is invalid, or the engine failed.
+    pub fn new(store: &dyn StoreReader, from: R) -> Result<Self, RestoreError> {
+        check_empty(store)?;
+        let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
+        let level = reader.level()?;
+        Ok(Self { reader, level })
+    }
+
+    /// Checks the store again, because a server may have written to it until `backend` was opened. Then calls
+    /// `before_rows`, and writes the rows.
+    ///
+    /// # Errors
+    /// As for [`restore`], or `before_rows` failed.
+    pub fn write(
+        self,
+        backend: &mut dyn StoreBackend,
+        before_rows: impl FnOnce() -> Result<(), StoreError>,
+    ) -> Result<RestoreSummary, RestoreError> {
+        check_empty(&*backend.reader())?;
+        self.write_rows(backend, before_rows)
+    }
+
+    fn write_rows(
+        self,
+        backend: &mut dyn StoreBackend,
+        before_rows: impl FnOnce() -> Result<(), StoreError>,
+    ) -> Result<RestoreSummary, RestoreError> {
+        let Self { mut reader, level } = self;
+        backend.reader().format().set_level(level)?;
+        before_rows()?;
+        restore_lanes::write(backend, |batches| read_rows(&mut reader, level, batches))
+    }
+}
+
+impl<R> fmt::Debug for PreparedRestore<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PreparedRestore").field("level", &self.level).finish_non_exhaustive()
+    }
+}
+
+fn check_empty(store: &dyn StoreReader) -> Result<(), RestoreError> {
     let mut is_empty = true;
-    backend.reader().rows(&mut |_| {
+    store.rows(&mut |_| {
         is_empty = false;
         false
     })?;
-    if !is_empty {
-        return Err(RestoreError::HasRows);
-    }
-    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
-    let level = reader.level()?;
-    backend.reader().format().set_level(level)?;
-    before_rows()?;
-    restore_lanes::write(backend, |batches| read_rows(&mut reader, level, batches))
+    if is_empty { Ok(()) } else { Err(RestoreError::HasRows) }
 }
 
 /// Reads the lines after the first one, for a store of this level.

@@ -15,7 +15,7 @@ use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
 use stentor_store::{
-    LaneId, OwnerList, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret,
+    LaneId, OwnerList, PreparedRestore, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret,
 };
 
 use super::progress::{ByteProgress, CountingIo};
@@ -232,10 +232,22 @@ fn restore_shared(
     input: impl BufRead,
 ) -> Result<Result<RestoreSummary, RestoreError>, CliError> {
     let database = open_shared(config)?;
+    let reader = read_only_backend(&*database)?.reader();
+    let prepared = match PreparedRestore::new(&*reader, input) {
+        Ok(prepared) => prepared,
+        Err(error) => return Ok(Err(error)),
+    };
+    drop(reader);
     let mut backend = database.standalone_backend().map_err(|error| unavailable(&error))?;
     let mark_incomplete =
         || database.set_restoring(true).map_err(|error| StoreError::Engine(error.to_string()));
-    Ok(stentor_store::restore_with(&mut *backend, input, mark_incomplete))
+    Ok(prepared.write(&mut *backend, mark_incomplete))
+}
+
+/// A backend that must only read. Opening it locks out no server.
+fn read_only_backend(database: &dyn SharedDatabase) -> Result<Box<dyn StoreBackend>, CliError> {
+    let lane = LaneId { member: MemberId(0), lane: 0 };
+    database.backend(lane).map_err(|error| unavailable(&error))
 }
 
 fn open_standalone(config: &Config) -> Result<Box<dyn StoreBackend>, CliError> {
@@ -258,12 +270,11 @@ pub(super) fn open_read_only(config: &Config) -> Result<Store, CliError> {
     if config.store.embedded().is_some() {
         return Ok(open(config)?.with_secret(secret));
     }
-    let lane = LaneId { member: MemberId(0), lane: 0 };
     let database = open_shared(config)?;
     database.check_complete().map_err(|error| unavailable(&error))?;
     // The first server stores a secret. A restore may store only rows.
     let has_secret = database.stored_secret().map_err(|error| unavailable(&error))?.is_some();
-    let backend = database.backend(lane).map_err(|error| unavailable(&error))?;
+    let backend = read_only_backend(&*database)?;
     let store = Store::from_backend(backend).map_err(|error| unavailable(&error))?;
     if !has_secret && store.read_all() == (0, None) {
         store.close();

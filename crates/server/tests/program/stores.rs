@@ -129,6 +129,27 @@ fn server_refuses_a_database_whose_restore_did_not_finish() {
     }
 }
 
+/// The command runs in another folder with the same settings, so it does not see the server's control socket.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn refused_restore_does_not_lock_out_the_running_server() {
+    let postgres = TestDatabase::postgres();
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("before@example.org");
+    let backup = server.folder().join("backup");
+    assert!(server.command(&["backup", backup.to_str().unwrap()]).status.success());
+    let settings = postgres.settings(server.folder()).to_vec();
+    let server = server.kill_and_move(settings, &backup);
+
+    let other = initialised();
+    let mut restore = stentor(other.path(), &["restore", backup.to_str().unwrap()]);
+    let output = restore.envs(postgres.settings(other.path())).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && stderr.contains("already has accounts"), "{stderr}");
+    let added = server.command(&["user", "add", "after@example.org", "--password", "long-secret-1"]);
+    assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
+}
+
 /// The rows of accounts in an export. Messages are only checked to be there. Each is with its sender or with its
 /// recipient, and that changes.
 fn accounts(export: &Path) -> Vec<String> {
