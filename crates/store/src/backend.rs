@@ -208,6 +208,15 @@ pub trait StoreReader: Send {
         Ok(Vec::new())
     }
 
+    /// Called after the last commit. An embedded engine records how much it has written, so that the next start can
+    /// tell damage from an unfinished commit. `Drop` cannot do this, because readers live until the process exits.
+    ///
+    /// # Errors
+    /// A file cannot be read or written. No row is affected.
+    fn on_close(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// The memory that the engine holds in this process, as far as it is known. This does not wait for the disk.
     fn memory(&self) -> StoreMemory {
         StoreMemory::default()

@@ -234,7 +234,7 @@ struct StoreInner {
     exporter: Mutex<Box<dyn StoreReader>>,
     /// Reads the list of owners. This is a separate reader, because an export can take hours.
     lister: Mutex<Box<dyn StoreReader>>,
-    /// Reports the engine's memory. It runs no query, so it is never locked for long.
+    /// Reports the engine's memory, and tells it that the store is closed. It runs no query, so it is never locked for long.
     monitor: Mutex<Box<dyn StoreReader>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -460,6 +460,14 @@ impl Store {
             if thread.join().is_err() {
                 tracing::error!("a thread of the store panicked; this is a bug, please report it");
             }
+        }
+        let recorded = self.inner.monitor.lock().on_close();
+        if let Err(error) = recorded {
+            tracing::warn!(
+                %error,
+                "could not record the length of the store's journal; no data is lost. Check the disk and its \
+                 free space"
+            );
         }
     }
 

@@ -89,3 +89,23 @@ fn check_reports_damage_and_backup_saves_the_rest() {
     fs::remove_dir_all(folder.join("data/store/damaged")).unwrap();
     assert_eq!(run_command(&["store", "check"]).0, Some(0));
 }
+
+#[test]
+fn check_reports_a_zeroed_end_of_the_journal_after_a_clean_stop() {
+    let folder = initialised();
+    let folder = folder.path();
+    let server = ServerProcess::start(folder);
+    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "secret"]).status.success());
+    assert!(run(folder, &["stop"]).status.success());
+    assert_eq!(server.wait_for_exit(), Some(0));
+
+    let journal = folder.join("data/store/rows/0.jnl");
+    let mut bytes = fs::read(&journal).unwrap();
+    let at = bytes.windows(6).position(|name| name == b"juliet").unwrap();
+    bytes[at..].fill(0);
+    fs::write(journal, bytes).unwrap();
+
+    let output = run(folder, &["store", "check"]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.code() == Some(1) && text.contains("0.jnl was damaged"), "{text}");
+}

@@ -284,6 +284,10 @@ impl OrderedTable for FjallTable {
         Ok(quarantine::losses(&self.0.directory.files())?)
     }
 
+    fn on_close(&self) -> Result<(), StoreError> {
+        Ok(journal::record_length(&self.0.directory.files())?)
+    }
+
     fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError> {
         let mut committed = self.opened().as_ref()?.commit(changes);
         // The worker has ended. If damage was not the cause, the second attempt fails too.

@@ -8,6 +8,10 @@
 //!   and the journal continues there.
 //!
 //! Any other gap is damage, and fjall would drop the batches behind it. They are kept here, and the loss is noted.
+//!
+//! Damage at the end of the newest journal looks like an unfinished batch, or like unused space. So closing the store
+//! records the journal's length in a file. A journal only grows, so the record stays true while the store is in use
+//! again, also by a program that does not know the file.
 
 use super::quarantine;
 use std::fs::{self, File};
@@ -26,6 +30,8 @@ const TRAILER: [u8; 4] = *b"FJL\x03";
 const ITEM_HEAD: usize = 2 + 8 + 2 + 4 + 4;
 /// Bytes that are copied in one go.
 const COPY_CHUNK_BYTES: usize = 64 * 1024;
+/// The file beside the engine's folder with one line: the name of the newest journal at the last close, and its length.
+const LENGTH_FILE: &str = "journal-length";
 
 /// Repairs the journals. Returns false if nothing was ever written to them.
 ///
@@ -40,19 +46,46 @@ pub(super) fn repair_journals(files: &Path) -> io::Result<bool> {
     Ok(is_used)
 }
 
+/// Records the length of the newest journal. No commit may be in flight. The record is not synced: an older or
+/// incomplete one only detects less.
+///
+/// # Errors
+/// The journal cannot be read, or the record cannot be written.
+pub(super) fn record_length(files: &Path) -> io::Result<()> {
+    let Some(newest) = journals(files)?.pop() else { return Ok(()) };
+    let length = intact_length(&File::open(&newest)?)?;
+    let name = newest.file_name().unwrap_or_default().display();
+    fs::write(files.with_file_name(LENGTH_FILE), format!("{name} {length}\n"))
+}
+
+/// The length that this journal had when the store was closed. `None` if there is no readable record of it.
+fn recorded_length(files: &Path, journal: &Path) -> Option<u64> {
+    let record = fs::read_to_string(files.with_file_name(LENGTH_FILE)).ok()?;
+    let (name, length) = record.strip_suffix('\n')?.split_once(' ')?;
+    if journal.file_name()? != name {
+        return None;
+    }
+    length.parse().ok()
+}
+
 /// fjall writes only to the newest journal.
 fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool> {
     let mut file = File::open(path)?;
     let end = intact_length(&file)?;
     let rest = after(&mut file, end)?;
     let later = intact_batches(&rest);
-    if !later.is_empty() || (!is_newest && !rest.is_empty()) {
-        let bytes = rest.len() - later.len();
+    let missing = recorded_length(files, path).unwrap_or(0).saturating_sub(end);
+    if missing > 0 || !later.is_empty() || (!is_newest && !rest.is_empty()) {
+        let bytes = missing.max(rest.len() as u64) - later.len() as u64;
         quarantine::quarantine(
             files,
             path,
             &format!("commits of {bytes} bytes are lost, from byte {end} on"),
         )?;
+        if missing > 0 {
+            // The repaired journal is shorter, and the loss must be noted only once.
+            fs::remove_file(files.with_file_name(LENGTH_FILE))?;
+        }
     } else if !rest.is_empty() {
         tracing::warn!(
             bytes = rest.len(),

@@ -70,6 +70,11 @@ pub(crate) trait OrderedTable: Clone + Send + 'static {
         Ok(Vec::new())
     }
 
+    /// See [`StoreReader::on_close`].
+    fn on_close(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Applies all changes or none. They are on disk when this returns. No two parts change the same row.
     fn apply(&self, changes: &[RowChanges]) -> Result<(), StoreError>;
 
@@ -291,6 +296,10 @@ impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
 
     fn repair(&self) -> Result<Vec<String>, StoreError> {
         self.table.repair()
+    }
+
+    fn on_close(&self) -> Result<(), StoreError> {
+        self.table.on_close()
     }
 
     fn memory(&self) -> StoreMemory {

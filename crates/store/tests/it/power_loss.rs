@@ -128,6 +128,27 @@ fn damage_before_later_commits_costs_one_commit() {
     }
 }
 
+/// A power cut cannot cause this either, because the store was closed after its last commit.
+#[test]
+fn damaged_end_of_a_closed_store_is_reported_once() {
+    for first_lost in [2, 3] {
+        let fixture = PowerLossFixture::after(3);
+        fixture.open().unwrap().reader().on_close().unwrap();
+        assert_eq!(fixture.open().unwrap().reader().repair().unwrap().len(), 0);
+        for lost in first_lost..=3 {
+            for sector in fixture.sectors(lost) {
+                fixture.lose(lost, sector);
+            }
+        }
+        let end = fixture.ends[first_lost - 1];
+        let expected = format!("{} bytes are lost, from byte {end} on", fixture.ends[3] - end);
+        for _ in 0..2 {
+            let losses = fixture.open().unwrap().reader().repair().unwrap();
+            assert!(matches!(&*losses, [one] if one.contains(&expected)), "{losses:?}");
+        }
+    }
+}
+
 #[test]
 fn store_opens_after_power_loss_during_first_start() {
     let unfinished: [(StorageEngine, &[(&str, &[u8])]); 3] = [
