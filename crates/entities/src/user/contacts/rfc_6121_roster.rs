@@ -190,7 +190,8 @@ impl User {
 
     /// Sends a roster push (2.1.6) with the next version, to every resource that asked for the roster.
     fn push_roster_item(&mut self, now: Now, jid: &BareJid, is_removed: bool, effects: &mut Effects) {
-        self.roster.version += 1;
+        // A restored backup has an earlier version. A plain counter would repeat versions that clients have cached.
+        self.roster.version = now.unix.max(self.roster.version + 1);
         let query = ElementBuilder::new("query", ns::ROSTER).attr("ver", self.roster.version.to_string());
         let query = match self.roster.get(jid) {
             Some(item) if !is_removed => item.write(query),

@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, ns};
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     items: Vec<RosterItem>,
-    /// The number of changes that clients see (RFC 6121 2.6).
+    /// Increases with each change that clients see (RFC 6121 2.6), to at least the time of that change.
     pub version: u64,
 }
 

@@ -8,7 +8,7 @@ use stentor_entities::UserLimits;
 
 const X: &str = "alice@a.example/x";
 const Y: &str = "alice@a.example/y";
-/// The version of a new account's roster. Each change adds one.
+/// The version of a new account's roster. Each change adds one while the clock stands still.
 const VERSION: u64 = 1_700_000_000_000;
 
 fn set(scenario: &mut Scenario, item: &str) {
@@ -199,6 +199,24 @@ fn recreated_account_gets_new_roster_versions() {
     let (get, _) = roster(&format!(" ver='{}'", VERSION + 1), 0, "");
     scenario.sends(X, &get);
     scenario.assert_received(X, &["…<item jid='carol@b.example' subscription='none'/></query></iq>"]);
+}
+
+/// The second scenario is the first one after a restore of a backup from before the change.
+#[test]
+fn restored_roster_does_not_repeat_a_lost_version() {
+    let mut lost = Scenario::online(&[X]);
+    set(&mut lost, "<item jid='bob@b.example'/>");
+    let bob = "<item jid='bob@b.example' subscription='none'/>";
+    lost.assert_received(X, &[&push("x", VERSION + 1, bob), DONE]);
+
+    let mut restored = Scenario::online(&[X]);
+    restored.advance_time(1);
+    set(&mut restored, "<item jid='carol@b.example'/>");
+    restored.clear();
+    let carol = "<item jid='carol@b.example' subscription='none'/>";
+    let (get, whole) = roster(&format!(" ver='{}'", VERSION + 1), VERSION + 1_000, carol);
+    restored.sends(X, &get);
+    restored.assert_received(X, &[&whole]);
 }
 
 #[test]
