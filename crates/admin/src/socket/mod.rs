@@ -2,6 +2,7 @@
 //! server. It is a unix socket that only the server's own user and root may use. Requests and replies are lines of
 //! JSON.
 
+mod backup;
 mod client;
 mod codec;
 mod legacy;

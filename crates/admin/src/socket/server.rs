@@ -19,9 +19,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::backup::send_backup;
 use super::codec::{ControlRequest, decode_request, encode_progress, encode_reply};
 use crate::limits::{
-    BACKUP_STALL_TIMEOUT, CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT,
+    CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT,
     CONTROL_REQUEST_BYTES_MAX, PROGRESS_INTERVAL,
 };
 use crate::operations::backup::Stream;
@@ -178,13 +179,6 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
             return;
         }
     }
-}
-
-async fn send_backup(store: Store, stream: UnixStream) -> io::Result<()> {
-    let mut stream = stream.into_std()?;
-    stream.set_nonblocking(false)?;
-    stream.set_write_timeout(Some(BACKUP_STALL_TIMEOUT))?;
-    tokio::task::spawn_blocking(move || store.export(&mut stream).map(drop).map_err(io::Error::other)).await?
 }
 
 /// Checks the peer's user id. The socket's mode already keeps others out, but some file systems ignore modes.
