@@ -115,7 +115,7 @@ pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<Cont
     if let Some(error) = error {
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
         // This is how a released server refuses an operation that it does not have.
-        let is_old = error.message.starts_with("unknown variant `call`");
+        let is_old = error.message.starts_with("unknown variant `call`") || is_unknown_field(&error.message);
         let old =
             "the running server is older than this command, and does not support it: restart the server";
         return Err(if is_old { ControlError::unavailable(old) } else { error });
@@ -129,6 +129,13 @@ pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<Cont
             })
         }
     }
+}
+
+/// True if the server does not know a field of the operation's input. Commands send only the fields of their own
+/// version, so the server's version is older.
+fn is_unknown_field(message: &str) -> bool {
+    let Some((field, reason)) = message.split_once(": ") else { return false };
+    reason.starts_with(&format!("unknown field `{field}`"))
 }
 
 fn line(key: &str, value: &Value) -> Vec<u8> {

@@ -189,3 +189,15 @@ fn oversized_reply_becomes_an_error() {
     let line = encode_reply(None, Err(ControlError { diagnostics, ..refusal.clone() }));
     assert_eq!(decode_reply("status", &line), Err(refusal), "the text of it is worth more");
 }
+
+#[test]
+fn field_that_the_server_does_not_know_advises_a_restart() {
+    for (message, is_older) in [
+        ("service: unknown field `service`, expected one of `domain`, `is_nodes`, `after`", true),
+        ("values: unknown field `colour`; check its spelling", false),
+    ] {
+        let line = encode_reply(None, Err(ControlError::bad_request(message)));
+        let error = decode_reply("transfer.list", &line).unwrap_err();
+        assert_eq!(error.message.contains("restart the server"), is_older, "{}", error.message);
+    }
+}
