@@ -22,8 +22,8 @@ use tokio::time::{sleep, timeout};
 use super::backup::send_backup;
 use super::codec::{ControlRequest, decode_request, encode_progress, encode_reply};
 use crate::limits::{
-    CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT,
-    CONTROL_REQUEST_BYTES_MAX, PROGRESS_INTERVAL,
+    CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT, CONTROL_REQUEST_BYTES_MAX,
+    PROGRESS_INTERVAL,
 };
 use crate::operations::backup::Stream;
 use crate::{Caller, ControlError, ControlErrorKind, Operation, OperationResult};

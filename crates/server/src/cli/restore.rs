@@ -15,7 +15,8 @@ use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
 use stentor_files::TextReader;
 use stentor_store::{
-    LaneId, OwnerList, PreparedRestore, RestoreError, RestoreSummary, Store, StoreBackend, StoreError, StoreSecret,
+    LaneId, OwnerList, PreparedRestore, RestoreError, RestoreSummary, Store, StoreBackend, StoreError,
+    StoreSecret,
 };
 
 use super::progress::{ByteProgress, CountingIo};
