@@ -109,7 +109,7 @@ pub struct SessionHandover {
     pub acknowledged: StanzaCounter,
     /// The stanzas that it was sent after those, in order.
     pub unacknowledged: Vec<OutboundCopy>,
-    /// Log entries that it has. They may still be in the log.
+    /// Log entries that it has acknowledged, or was sent without stream management. They may still be in the log.
     pub delivered: Vec<LogId>,
 }
 

@@ -152,17 +152,26 @@ impl User {
         resource.log_position = id.max(resource.log_position);
         resource.end_offer(id);
         let is_unmanaged = resource.deliver_entry(bytes, StanzaSource::Log(id), oldest, effects);
+        if is_unmanaged {
+            self.record_received(index, id);
+        } else {
+            self.hold_entry(id);
+        }
+    }
+
+    /// Records that a resource got an entry, and that no acknowledgement of it is outstanding. If the client is silent,
+    /// its connection may be dead. Then the entry is kept until the client shows that it reads.
+    pub(crate) fn record_received(&mut self, index: usize, id: LogId) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
         // A client that only listens must not fill its inbox.
         let is_unconfirmed =
             resource.is_silent && resource.unread.len() < self.hosts.limits.offline_messages_max / 2;
         match self.inbox.waiting.get_mut(&id) {
-            Some(waiting) if !is_unmanaged => waiting.hold(),
-            Some(waiting) if is_unconfirmed => {
+            Some(waiting) if is_unconfirmed && !waiting.is_delivered => {
                 waiting.hold();
                 resource.unread.push(id);
             }
-            _ if is_unmanaged => self.mark_delivered(id),
-            _ => {}
+            _ => self.mark_delivered(id),
         }
     }
 

@@ -273,8 +273,10 @@ impl User {
         self.ended.retain(|ended| *ended != handover.jid);
         self.last_attachment = self.last_attachment.max(handover.attachment);
         let attachment = self.next_attachment();
+        let is_silent = is_client_silent(&handover);
         let mut resource = Resource::new(handover.jid, Some(session), attachment, now.unix);
         resource.original_attachment = handover.attachment;
+        resource.is_silent = is_silent;
         resource.peer = handover.peer;
         let has_sent = handover.snapshot.management.is_some()
             || handover.confirmed > 0
@@ -307,10 +309,11 @@ impl User {
         }
         effects.send_to_session(session, ToSession::Attached { attachment, inbound: resource.handled });
         resource.resolve_journal_announcement(effects);
+        let index = self.resources.len();
         self.resources.push(resource);
         self.restore_remote_occupants(now, true, effects);
         for entry in handover.delivered {
-            self.mark_delivered(entry);
+            self.record_received(index, entry);
         }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
     }
@@ -386,6 +389,15 @@ impl User {
         resource.is_recorded = self.online.take(resource.name());
         self.resources.push(resource);
         self.end_resource(now, self.resources.len() - 1, None, effects);
+    }
+}
+
+/// True if the client has not shown that it reads: it has sent no stanza without stream management, and has
+/// acknowledged none with it. Its session still names all entries that it wrote without stream management as delivered.
+fn is_client_silent(handover: &SessionHandover) -> bool {
+    match &handover.snapshot.management {
+        Some(managed) => managed.unmanaged == 0 && handover.acknowledged == StanzaCounter::default(),
+        None => handover.confirmed == 0 && handover.unconfirmed.is_empty(),
     }
 }
 

@@ -89,6 +89,47 @@ fn silent_connection_loses_no_message() {
     }
 }
 
+/// A session cannot tell whether a silent client reads. So the account's next owner keeps the messages too, and does
+/// not send them twice on the stream.
+#[test]
+fn silent_connection_loses_no_message_when_its_account_moves() {
+    type Step = fn(&mut Scenario);
+    let nothing: Step = |_| {};
+    let enable: Step = |scenario| scenario.enables_sm(ALICE, true);
+    let presence: Step = |scenario| scenario.sends(ALICE, "<presence/>");
+    let acknowledge: Step = |scenario| scenario.acks(ALICE, 0);
+    let cases: [(&str, Step, Step, &[&str]); 6] = [
+        ("stays silent", nothing, nothing, &["m"]),
+        ("enables stream management before the move", enable, nothing, &["m"]),
+        ("enables stream management after the move", nothing, enable, &["m"]),
+        ("sends a stanza before the move", presence, nothing, &[]),
+        ("sends a stanza after the move", nothing, presence, &[]),
+        ("acknowledges after the move", enable, acknowledge, &[]),
+    ];
+    let changes: [Step; 2] = [|scenario| scenario.hands_over(ALICE), |scenario| scenario.moves(ALICE)];
+    for (case, before, after, again) in cases {
+        for change_owner in changes {
+            let mut scenario = Scenario::clustered(&[BOB]);
+            scenario.account("alice@a.example");
+            scenario.connects(ALICE);
+            writes(&mut scenario, ALICE, "m");
+            scenario.advance_time(3);
+            before(&mut scenario);
+            change_owner(&mut scenario);
+            scenario.attaches(ALICE);
+            scenario.gathered(ALICE);
+            scenario.advance_time(3);
+            after(&mut scenario);
+            assert_eq!(got(&mut scenario, ALICE), ["m"], "{case}");
+
+            scenario.loses_connection(ALICE);
+            scenario.connects(ALICE);
+            scenario.sends(ALICE, "<presence/>");
+            assert_eq!(got(&mut scenario, ALICE), again, "{case}");
+        }
+    }
+}
+
 #[test]
 fn message_waits_until_the_client_sends_something() {
     let mut scenario = Scenario::online(&[BOB]);
