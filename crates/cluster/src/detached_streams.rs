@@ -37,7 +37,8 @@ pub enum SessionEndReason {
     Closed,
     /// The connection was lost.
     Lost,
-    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity.
+    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity, or the
+    /// stream of a client that had sent nothing has failed.
     ByServer,
 }
 

@@ -212,6 +212,11 @@ impl Attachment {
         self.managed.is_some()
     }
 
+    /// True if the client has sent no stanza since it was bound, and its stream is not managed.
+    pub fn is_silent(&self) -> bool {
+        self.received == 0 && self.managed.is_none()
+    }
+
     /// The id under which the stream can be resumed.
     pub fn stream(&self) -> Option<StreamId> {
         self.managed.as_ref().and_then(|m| m.stream)

@@ -332,7 +332,13 @@ impl Session {
 
     fn detach(&mut self, reason: SessionEndReason) {
         if let Some(attachment) = self.attachment.take() {
-            let reason = if self.is_closing { SessionEndReason::Closed } else { reason };
+            let reason = match reason {
+                _ if self.is_closing => SessionEndReason::Closed,
+                // The user takes a closed stream as proof that a silent client has read its messages. A stream error,
+                // such as that of a shutdown, proves nothing.
+                SessionEndReason::Closed if attachment.is_silent() => SessionEndReason::ByServer,
+                reason => reason,
+            };
             if let (Some(session), Some(user)) = (self.key, &self.user) {
                 stentor_runtime::on_session_end(session, user, &attachment, Some(self.address), reason);
             }

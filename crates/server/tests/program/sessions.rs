@@ -117,6 +117,33 @@ fn sigterm_ends_streams_and_keeps_everything() {
     assert!(resumed.contains("h='21'"), "20 messages and a ping: {resumed}");
 }
 
+/// A client that has sent nothing since it was bound may have given up its login. The stream error of a shutdown does
+/// not show that it has read its messages.
+#[test]
+fn sigterm_keeps_the_messages_of_a_silent_client() {
+    let mut server = CheckedServer::start(&[]);
+    let from = address("silent");
+    server.ensure_account("silent@example.org");
+    server.ensure_account("writer@example.org");
+    let mut writer = TestClient::online(&server, from, "writer@example.org/a");
+    let mut silent = TestClient::authenticated(&server, from, "silent@example.org");
+    silent.bind("a");
+    writer.send(&message("silent@example.org/a", "kept"));
+    silent.read_until("<body>kept</body>");
+    drop(writer);
+
+    server.signal(Signal::TERM);
+    let end = silent.read_to_end();
+    assert!(end.contains("<system-shutdown"), "{end}");
+    drop(silent);
+    assert_eq!(server.wait_for_exit(), Some(0));
+
+    let server = server.restart();
+    let mut again = TestClient::bound(&server, from, "silent@example.org/a");
+    again.send("<presence/>");
+    again.read_until("<body>kept</body>");
+}
+
 /// Users and sessions on all arbiters send messages to each other. Each pair gets them in order.
 #[test]
 fn messages_between_arbiters_stay_in_order() {
