@@ -24,13 +24,12 @@ fn is_in_rooms(resource: &Resource) -> bool {
 }
 
 impl PushRegistration {
-    /// True if the client is in rooms, and no notification has asked it lately to connect.
+    /// True if the client is in rooms, has no pending notification, and was not reminded lately.
     fn needs_reminder(&self, at: u64) -> bool {
         let is_reminded = self.reminded.is_some_and(|reminded| reminded.abs_diff(at) < REMINDER_INTERVAL);
         self.is_in_rooms
             && self.is_usable(at)
             && self.pending.is_none()
-            && !self.was_recently_woken(at)
             && !is_reminded
     }
 }
@@ -44,7 +43,9 @@ impl PushView<'_> {
 
     /// Reminds the client of this resource, whose stream will end soon unless it is resumed.
     pub(crate) fn remind(&mut self, at: u64, name: &str) {
-        let is_due = |client: &&PushRegistration| &*client.resource == name && client.needs_reminder(at);
+        let is_due = |client: &&PushRegistration| {
+            &*client.resource == name && client.needs_reminder(at) && !client.was_recently_woken(at)
+        };
         let due: Vec<u8> = self.clients.iter().filter(is_due).map(|client| client.number).collect();
         for number in due {
             if let Some(client) = self.client(number) {
@@ -76,6 +77,7 @@ impl PushView<'_> {
         let (push, resources, _) = self.split();
         for client in &mut push.clients {
             let resource = resources.iter().find(|resource| resource.name() == &*client.resource);
+            // A recent notification does not count here: the client has not connected, and is asked only once.
             if resource.is_none() && client.needs_reminder(at) {
                 client.pending = Some(PendingPush::new(None));
             }

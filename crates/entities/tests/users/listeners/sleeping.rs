@@ -126,6 +126,18 @@ fn phone_is_woken_when_a_crash_ends_its_stream() {
 }
 
 #[test]
+fn phone_that_has_ignored_a_notification_is_woken_after_a_crash() {
+    let (mut scenario, _) = sleeping_phone(UserLimits::default());
+    says(&mut scenario, "dinner");
+    assert_eq!(woken(&mut scenario), [true]);
+    scenario.restarts();
+    scenario.come_online(&[SERVICE]);
+    scenario.wakes_room(ROOM);
+    scenario.advance_time(20);
+    assert_eq!(woken(&mut scenario), [false]);
+}
+
+#[test]
 fn phone_is_woken_when_its_member_dies() {
     let mut scenario = Scenario::clustered(&[PHONE, ROMEO, SERVICE]);
     join(&mut scenario);
