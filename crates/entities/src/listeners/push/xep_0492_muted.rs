@@ -2,6 +2,7 @@
 //! this in the bookmark of a chat (XEP-0402). It decides which messages wake a phone. Not here: settings for single
 //! clients (2.3).
 
+use icu_normalizer::ComposingNormalizerBorrowed;
 use stentor_xml::{Element, ElementRef};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
@@ -62,7 +63,12 @@ pub(super) fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bo
         Jid::parse(reference.attribute("uri")?.strip_prefix("xmpp:")?).ok()
     });
     let text = stanza.child_text("body").unwrap_or_default();
-    addresses.any(is_own_address) || contains_word(&text.to_lowercase(), &name.to_lowercase())
+    addresses.any(is_own_address) || contains_word(&composed_lowercase(&text), &composed_lowercase(name))
+}
+
+/// The text in lower case and in NFC, since a letter with an accent can be one character or two.
+fn composed_lowercase(text: &str) -> String {
+    ComposingNormalizerBorrowed::new_nfc().normalize(&text.to_lowercase()).into_owned()
 }
 
 /// True if `text` has `word`, and not only inside a longer word. Both are in lower case. Scripts without case need no
@@ -92,6 +98,9 @@ mod tests {
             ("Ann", "I cannot, ask @ann's desk", String::new(), true),
             ("Ann", "I cannot find the door", String::new(), false),
             ("Ann", "Anna, Joann and ann2", String::new(), false),
+            ("J\u{fc}rgen", "Ju\u{308}rgen, come", String::new(), true),
+            ("Ju\u{308}rgen", "J\u{fc}rgen, come", String::new(), true),
+            ("Rene", "Rene\u{301}, come", String::new(), false),
             ("Ян", "январь", String::new(), false),
             ("Ann", "请Ann来", String::new(), true),
             ("太郎", "太郎さん", String::new(), true),
