@@ -236,6 +236,10 @@ impl Operation for Show {
             let result = context.send_iq(EntityKey::Room(room.clone()), IqType::Get, &query).await?;
             for item in result.iter().flat_map(Element::children) {
                 let Some(jid) = item.attribute("jid").and_then(|jid| Jid::parse(jid).ok()) else { continue };
+                // The list of a role also has the subscribers who are not in the room, by their bare addresses.
+                if jid.is_bare() {
+                    continue;
+                }
                 occupants.push(jid.to_string());
                 nicknames.extend(item.attribute("nick").map(|nick| (jid.to_string(), nick.to_owned())));
             }

@@ -32,6 +32,9 @@ fn backend_subscribes_writes_and_clears_the_history() {
         api.call("user.rooms", json!({ "jid": ROMEO }))["entries"],
         json!([{ "jid": ROOM, "subscribed_as": "romeo" }])
     );
+    let shown = api.call("room.show", json!({ "room": ROOM }));
+    let occupant = shown["occupants"][0].as_str().unwrap();
+    assert_eq!((&shown["occupants"], &shown["nicknames"]), (&json!([occupant]), &json!({ occupant: "j" })));
     api.call("message.send", message);
     assert!(juliet.read_until("<body>hello").contains(&format!("from='{ROOM}/romeo'")));
 
