@@ -175,5 +175,6 @@ pub use room::{
 };
 pub use room_service::RoomService;
 pub use stanza::xep_0004_forms;
+pub use stanza::xep_0452_mentions::mentioning_message;
 pub use user::{IceServer, IceServers, UploadCleanup, User, invitation_uri};
 pub use xep_0115_caps::server_caps;

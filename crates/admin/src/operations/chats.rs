@@ -4,6 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityCommand;
+use stentor_entities::mentioning_message;
 use stentor_entities::protocol::archive::{DeleteArchived, DeletionTarget};
 use stentor_entities::protocol::conversations::{ChatSummary, ListChats};
 use stentor_xmpp::Stanza;
@@ -65,6 +66,11 @@ impl From<ChatSummary> for ChatEntry {
     }
 }
 
+/// The text of the message that a room's mention forwards. The mention itself has no body.
+fn mention_text(stanza: &str) -> Option<String> {
+    mentioning_message(&Stanza::parse(stanza).ok()?)?.child_text("body")
+}
+
 impl Operation for List {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
@@ -83,7 +89,7 @@ impl Operation for List {
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
         let row = |chat: &ChatEntry| {
-            let text = chat.last.text.clone().unwrap_or_default();
+            let text = chat.last.text.clone().or_else(|| mention_text(&chat.last.stanza)).unwrap_or_default();
             vec![chat.with.clone(), chat.unread.to_string(), chat.last.time.clone(), text]
         };
         table(&["WITH", "UNREAD", "TIME", "LAST MESSAGE"], &page.entries.iter().map(row).collect::<Vec<_>>())
@@ -163,4 +169,23 @@ async fn delete(
 ) -> OperationResult<DeletedMessageCount> {
     let response = context.send_request(account, DeleteArchived { target }).await?;
     Ok(DeletedMessageCount { deleted: response.deleted })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mention_has_the_text_of_a_message_from_its_own_room() {
+        for (author, expected) in
+            [("crew@rooms.example/Ann", Some("look")), ("other@rooms.example/Ann", None)]
+        {
+            let mention = format!(
+                "<message from='crew@rooms.example'><mentions xmlns='urn:xmpp:mmn:0'>\
+                 <forwarded xmlns='urn:xmpp:forward:0'><message xmlns='jabber:client' from='{author}'>\
+                 <body>look</body></message></forwarded></mentions></message>"
+            );
+            assert_eq!(mention_text(&mention).as_deref(), expected);
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! The content of a push notification, and the part of it that may be stored.
 
 use crate::stanza::notification_filter::{NotificationKind, readable_text};
+use crate::stanza::xep_0452_mentions::mentioning_message;
 use serde::{Deserialize, Serialize};
 use stentor_xml::ElementRef;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
@@ -161,10 +162,14 @@ impl WakeTrigger {
             Self::Received(reason, stanza) => (*reason, stanza),
             Self::Restored(notification) => return notification.clone(),
         };
-        let is_groupchat = stanza.message_type() == MessageType::Groupchat;
+        let is_in_room_archive = stanza.message_type() == MessageType::Groupchat;
+        // A mention shows the message that it forwards, but has an id of its own, by which it is withdrawn.
+        let forwarded = mentioning_message(stanza);
+        let is_groupchat = is_in_room_archive || forwarded.is_some();
         let is_from_room = is_groupchat || stanza.has_child("x", ns::MUC_USER);
-        let sender = stanza.from().map(|from| if is_from_room { from.as_str() } else { from.bare() });
-        let archive = if is_groupchat { self.chat() } else { own.as_str() };
+        let shown = forwarded.as_ref().unwrap_or(stanza);
+        let sender = shown.from().map(|from| if is_from_room { from.as_str() } else { from.bare() });
+        let archive = if is_in_room_archive { self.chat() } else { own.as_str() };
         Notification {
             reason,
             id: archive_id(archive, stanza),
@@ -182,7 +187,8 @@ impl WakeTrigger {
     /// The complete notification.
     pub(super) fn to_notification(&self, at: u64, own: &BareJid) -> Notification {
         let mut notification = self.to_stored(own);
-        notification.text = self.stanza().and_then(readable_text);
+        let forwarded = self.stanza().and_then(mentioning_message);
+        notification.text = forwarded.as_ref().or(self.stanza()).and_then(readable_text);
         if let Some(text) = &mut notification.text {
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
         }

@@ -27,10 +27,7 @@ impl PushRegistration {
     /// True if the client is in rooms, has no pending notification, and was not reminded lately.
     fn needs_reminder(&self, at: u64) -> bool {
         let is_reminded = self.reminded.is_some_and(|reminded| reminded.abs_diff(at) < REMINDER_INTERVAL);
-        self.is_in_rooms
-            && self.is_usable(at)
-            && self.pending.is_none()
-            && !is_reminded
+        self.is_in_rooms && self.is_usable(at) && self.pending.is_none() && !is_reminded
     }
 }
 

@@ -343,9 +343,26 @@ fn mentioned_subscriber_gets_one_notification() {
         let accepted = responds_to_calls(scenario, PushVerdict::Accepted).into_iter();
         accepted.filter_map(|notification| notification.last_message_sender).collect::<Vec<_>>()
     };
-    assert_eq!(senders_of_mention(&mut scenario), [ROOM]);
+    assert_eq!(senders_of_mention(&mut scenario), [format!("{ROOM}/bob")]);
     scenario.sends(BOB, &subscribe("nick='ann' jid='alice@a.example'"));
     assert_eq!(senders_of_mention(&mut scenario), [format!("{ROOM}/bob")]);
+}
+
+#[test]
+fn mention_shows_its_text_but_not_in_a_retry() {
+    let mut scenario = new_scenario(true);
+    scenario.sends(BOB, &subscribe("nick='bob'"));
+    let item = "<item jid='alice@a.example' affiliation='member'/>";
+    let query = format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{item}</query>");
+    scenario.sends(BOB, &format!("<iq type='set' id='a' to='{ROOM}'>{query}</iq>"));
+    responds_to_calls(&mut scenario, PushVerdict::Accepted);
+    let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:alice@a.example'/>";
+    scenario
+        .sends(BOB, &format!("<message to='{ROOM}' type='groupchat'><body>look</body>{mention}</message>"));
+    let postponed = responds_to_calls(&mut scenario, PushVerdict::Later(0)).remove(0);
+    assert_eq!(postponed.last_message_body.as_deref(), Some("look"));
+    assert_eq!(postponed.title.as_deref(), Some("bob @ coven"));
+    assert_eq!(retried_texts(&mut scenario), [None]);
 }
 
 #[test]
