@@ -120,7 +120,7 @@ impl SlotRouter {
         match (owner.member, self.held.get(&slot).map(|held| held.reason)) {
             (Some(member), _) if member != self.me => RouteDecision::Remote(member, owner.epoch, event),
             (Some(_), None) => RouteDecision::Local(owner.epoch, event),
-            (Some(_), Some(HoldReason::Gathering)) if is_attachment_event(&event) => {
+            (Some(_), Some(HoldReason::Gathering)) if is_attachment_event(key, &event) => {
                 RouteDecision::Local(owner.epoch, event)
             }
             _ if self.waiting >= HELD_EVENTS_MAX => RouteDecision::Rejected(event),
@@ -267,7 +267,13 @@ impl SlotRouter {
 }
 
 /// True if a session reports to the slot's next owner, or ends.
-fn is_attachment_event(event: &EntityEvent) -> bool {
-    use FromSession::{Aborted, Attach, Detached};
-    matches!(event, EntityEvent::Session(_, Attach(_) | Aborted | Detached { .. }))
+fn is_attachment_event(key: &EntityKey, event: &EntityEvent) -> bool {
+    use FromSession::{Aborted, Attach, Bind, Detached};
+    match event {
+        EntityEvent::Session(_, Attach(_) | Aborted | Detached { .. }) => true,
+        // The connection of a component or another server has no state to hand over, so it binds again. If that
+        // waited behind stanzas for the domain, they would find it disconnected.
+        EntityEvent::Session(_, Bind { .. }) => matches!(key, EntityKey::Domain(_)),
+        _ => false,
+    }
 }

@@ -99,6 +99,25 @@ fn gathering_slot_accepts_only_session_ends() {
 }
 
 #[test]
+fn component_binds_before_the_events_that_wait_for_its_domain() {
+    let domain = EntityKey::Domain(BareJid::parse("bot.example.org").expect("an address"));
+    let mut table = RoutingTable::clone(&initial_table());
+    let change = RoutingTableChange {
+        base_version: table.version(),
+        moves: vec![(domain.slot(), ME)],
+        ..RoutingTableChange::default()
+    };
+    table.apply(&change).expect("made from this version");
+    let mut slot_router = SlotRouter::new(ME, initial_table());
+    slot_router.install(Arc::new(table));
+    assert!(matches!(slot_router.admit(&domain, event(1)), RouteDecision::Held));
+    let session = SessionKey { member: OTHER, arbiter: 0, serial: 1 };
+    let bind = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
+    assert!(matches!(slot_router.admit(&domain, bind), RouteDecision::Local(Epoch(1), _)));
+    assert_eq!(numbers(&slot_router.finish_gathering([domain.slot()])), [1]);
+}
+
+#[test]
 fn dead_members_session_events_are_dropped() {
     let mut slot_router = SlotRouter::new(ME, initial_table());
     let table = next(slot_router.table(), ME);
