@@ -34,6 +34,7 @@ impl RemoteDomain {
                 if matches!(link.state, RemoteLinkState::Idle) {
                     self.connect(from, effects);
                 }
+                self.retry_paused_links(effects);
             }
             RemoteLinkRequest::CloseRemoteLinks(_) => {
                 self.close_all(effects);
@@ -65,6 +66,21 @@ impl RemoteDomain {
             });
         }
         CommandReply::Response(request.result_reply(Some(&RemoteLinkList { all }.to_element())))
+    }
+
+    /// Ends the pauses of all links. Those with queued stanzas connect before the response, so that the operator's
+    /// command waits for their result.
+    fn retry_paused_links(&mut self, effects: &mut Effects) {
+        let mut senders = Vec::new();
+        for (from, link) in &mut self.links {
+            if matches!(link.state, RemoteLinkState::Backoff { .. }) && !link.is_empty() {
+                senders.push(from.clone());
+            }
+            link.resume();
+        }
+        for from in senders {
+            self.connect(&from, effects);
+        }
     }
 }
 

@@ -1,8 +1,10 @@
 //! Messages to another domain. Their senders keep them until they are confirmed.
 
 use super::scenario::{QUEUE_TIMEOUT, RemoteScenario};
-use stentor_engine::{EntityEvent, PeerDisconnect, PeerEvent};
-use stentor_xmpp::Stanza;
+use stentor_engine::{EntityCommand, EntityEvent, PeerDisconnect, PeerEvent, RequestId};
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::remote::ConnectRemote;
+use stentor_xmpp::{IqType, Stanza};
 
 #[test]
 fn acknowledged_message_is_confirmed_to_its_sender() {
@@ -268,4 +270,15 @@ fn deferred_message_is_rejected_with_the_queued_ones() {
     assert_eq!(scenario.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: gap"]);
     assert_eq!(scenario.message(1_001, None), ["juliet@capulet.example 1001: remote-server-timeout"]);
     assert_eq!(scenario.message(1_002, Some(1_001)), ["juliet@capulet.example 1002: remote-server-timeout"]);
+}
+
+#[test]
+fn connect_command_retries_the_links_of_all_served_domains() {
+    let mut scenario = RemoteScenario::new();
+    scenario.message(1, None);
+    scenario.lost(PeerDisconnect::Failed);
+    let mut request = Stanza::iq(IqType::Set, "connect");
+    request.push(&ConnectRemote { from: "verona.example".to_owned() }.to_element());
+    let effects = scenario.handle(EntityEvent::Command(RequestId(1), EntityCommand::Request(request)));
+    assert_eq!(effects, ["connect verona.example", "connect capulet.example"]);
 }
