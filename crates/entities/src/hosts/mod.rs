@@ -185,6 +185,9 @@ pub struct Hosts {
     pub seed: [u8; 32],
     /// Settings for communication with other servers. `None` if there is none.
     pub federation: Option<FederationConfig>,
+    /// True if users get messages from non-contacts of other tenants while there is no federation. With federation,
+    /// [`FederationConfig::accepts_non_contacts`] decides for tenants and other servers alike.
+    pub accepts_other_tenants: bool,
     /// Bugs that are switched on, to test the simulator's checkers.
     pub injected_bugs: InjectedBugs,
 }
@@ -218,6 +221,7 @@ impl Hosts {
             command_sessions: Arc::default(),
             seed: [0; 32],
             federation: None,
+            accepts_other_tenants: true,
             injected_bugs: InjectedBugs::default(),
         }
     }

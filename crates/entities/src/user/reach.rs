@@ -207,8 +207,10 @@ impl User {
     /// True for a non-contact on another server or of another tenant, if this server does not accept their messages.
     /// Addresses to which a client has sent presence, such as rooms, count as contacts.
     pub(crate) fn is_unwanted_non_contact(&self, from: &Jid) -> bool {
-        let accepts_non_contacts =
-            self.hosts.federation.as_ref().is_none_or(|federation| federation.accepts_non_contacts);
+        let accepts_non_contacts = match &self.hosts.federation {
+            Some(federation) => federation.accepts_non_contacts,
+            None => self.hosts.accepts_other_tenants || !self.hosts.serves(from.domain()),
+        };
         let is_local = || match self.hosts.serves(from.domain()) {
             true => !self.hosts.are_different_tenants(from.domain(), self.jid.domain()),
             false => self.hosts.components.contains_key(from.domain()),

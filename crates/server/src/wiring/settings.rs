@@ -67,6 +67,7 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
         accepts_non_contacts: config.federation.strangers,
     });
+    hosts.accepts_other_tenants = config.federation.strangers;
     hosts.components = super::components::configured_components(config).into_iter().collect();
     hosts.delegations = super::components::delegations(config);
     hosts.webhooks = config

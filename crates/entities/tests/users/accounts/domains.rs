@@ -148,6 +148,18 @@ fn other_tenants_count_as_non_contacts() {
 }
 
 #[test]
+fn other_tenants_count_as_non_contacts_without_federation() {
+    let mut scenario = new_scenario(&[ANNA, BOB, "alice@a.example/z"]);
+    scenario.hosts_mut().federation = None;
+    scenario.hosts_mut().accepts_other_tenants = false;
+    scenario.reconfigures();
+    scenario.sends(ANNA, &message("bob@b.example", "tenant"));
+    scenario.assert_received(ANNA, &["<message…<service-unavailable…"]);
+    scenario.sends("alice@a.example/z", &message("bob@b.example", "host"));
+    scenario.assert_received(BOB, &["<message…<body>host</body>…"]);
+}
+
+#[test]
 fn retransmitted_message_does_not_reach_a_domain_that_was_added_again() {
     let mut scenario = new_scenario(&[ANNA, BOB]);
     scenario.sends(BOB, &message("anna@t.example", "old"));
