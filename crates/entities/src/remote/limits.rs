@@ -42,5 +42,6 @@ pub(super) const IDLE_TIMEOUT: u64 = 600_000;
 pub(super) const STREAM_FAILURES_MAX: u8 = 5;
 /// The shortest and the longest time between two polls.
 pub(super) const POLL_INTERVAL_RANGE: (u64, u64) = (100, 15_000);
-/// How long a message waits for a component if the server does not communicate with other servers.
+/// How long a message waits for a component if the server does not communicate with other servers. The setting for
+/// other servers does not apply then: a short time left in a disabled section would return messages too early.
 pub(super) const COMPONENT_MESSAGE_TTL: u64 = 24 * 3_600_000;
