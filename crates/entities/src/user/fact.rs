@@ -74,6 +74,8 @@ pub(crate) enum AccountFact<'a> {
     ChatDeleted(&'a Jid),
     /// The message of this entry must not reach a client any more. The person or an operator has deleted it.
     Erased(LogId),
+    /// An operator, a ban or the retention has removed entries from the log. Their chats are not known.
+    Pruned,
     /// The inbox has stored a message, and has delivered it where possible.
     Stored(LogId, &'a LogEntry),
     /// A stanza was handed to clients, and is not stored.

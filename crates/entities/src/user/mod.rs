@@ -373,7 +373,7 @@ impl User {
                 self.on_page(attachment, Some(query_result), effects)
             }
             (Some(UserContinuation::Page(attachment)), _) => self.on_page_failed(attachment, effects),
-            (Some(UserContinuation::Expired), _) => self.remove_expired(&query_result, effects),
+            (Some(UserContinuation::Expired), _) => self.remove_expired(now, &query_result, effects),
             (Some(UserContinuation::Unacknowledged), _) => self.report_missed(now, &query_result, effects),
             (Some(UserContinuation::Listener(_, continuation)), _) => {
                 continuation(self, now, query_result, effects)

@@ -75,6 +75,7 @@ impl AccountListener for ConversationListener {
             | AccountFact::Stored(..)
             | AccountFact::Deleting
             | AccountFact::Deleted(..)
+            | AccountFact::Pruned
             | AccountFact::ChatDeleted(_)
             | AccountFact::Blocked(_)
             | AccountFact::ItemPublished { .. }
@@ -89,6 +90,7 @@ impl AccountListener for ConversationListener {
                     view.record_change(chat);
                 }
             }
+            AccountFact::Pruned => view.record_pruning(),
             AccountFact::ChatDeleted(with) => view.unmute_deleted(with.as_str()),
             // The person has read the message, even if its sender cannot be told.
             AccountFact::SendRefused(message) => {
@@ -245,6 +247,16 @@ impl ConversationView<'_> {
             self.put_summary();
             self.schedule_refresh();
         }
+    }
+
+    /// Records that the next refresh has to count all unread chats, since any of them may have lost messages.
+    fn record_pruning(&mut self) {
+        if self.hosts().level < FormatLevel::V4 {
+            return;
+        }
+        let Some(summary) = self.summary.as_mut() else { return };
+        summary.prunings += 1;
+        self.put_summary();
     }
 
     fn schedule_refresh(&mut self) {

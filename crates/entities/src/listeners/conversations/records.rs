@@ -28,6 +28,13 @@ pub(super) struct ChatListSummary {
     /// The chats that have to be counted, besides those with new entries in the log.
     #[serde(rename = "rooms", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub changed: BTreeSet<Box<str>>,
+    /// How often the log has lost entries of unknown chats since the unread chats were last counted.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub prunings: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// A read marker that is not counted yet. It names a message by the sender's id, or by that of the archive.

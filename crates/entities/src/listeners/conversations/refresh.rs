@@ -60,8 +60,40 @@ fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
             let last = if old.len() == BATCH_SIZE as usize { old.last() } else { None };
             match last {
                 Some(last) => drop_expired(last.last, oldest),
-                None => scan_log(LogId(view.summary()?.cursor), ChangedChats::new()),
+                None => match view.summary()?.prunings {
+                    0 => scan_log(LogId(view.summary()?.cursor), ChangedChats::new()),
+                    prunings => recount_unread(0, prunings),
+                },
             }
+        },
+    )
+}
+
+/// Counts the unread chats whose last message is after this entry, since the log was pruned so many times. A pruning
+/// that happens meanwhile is left for the next refresh.
+fn recount_unread(after: u64, prunings: u64) -> HandlerResult {
+    query_then(
+        vec![ChatRecord::query_between((after, LogId::END.0), false, BATCH_SIZE)],
+        move |view: &mut ConversationView<'_>, _, rows| {
+            let chats = ChatRecord::from_rows(rows.first());
+            let has_more = chats.len() == BATCH_SIZE as usize && view.summary()?.unread_messages > 0;
+            let next = if has_more { chats.last().map(|chat| chat.last) } else { None };
+            let unread = chats.into_iter().filter(|chat| chat.behind > 0 && room_for_chat(&chat.with).is_none());
+            let changed: ChangedChats = unread.map(|chat| (chat.with, 0)).collect();
+            count_all(
+                view,
+                changed,
+                Box::new(move |view| {
+                    if let Some(next) = next {
+                        return recount_unread(next, prunings);
+                    }
+                    let summary = view.summary()?;
+                    summary.prunings = summary.prunings.saturating_sub(prunings);
+                    let cursor = LogId(summary.cursor);
+                    view.put_summary();
+                    scan_log(cursor, ChangedChats::new())
+                }),
+            )
         },
     )
 }

@@ -4,7 +4,7 @@ use super::{json_response, parse_address};
 use crate::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult, next_position};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::stored::ROWS_MAX;
-use crate::user::User;
+use crate::user::{AccountFact, User};
 use crate::user::contacts::{SubscriptionType, carbon_sender};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use std::collections::BTreeSet;
@@ -67,6 +67,7 @@ impl User {
         let erased: BTreeSet<LogId> = waiting.chain(&kept).copied().collect();
         self.erase_entries(now, &erased, effects);
         if !erased.is_empty() {
+            self.emit(now, AccountFact::Pruned, effects);
             // Streams also hold messages that have no log entry.
             self.withdraw_unacknowledged(
                 |_, stanza, entry| {

@@ -17,7 +17,7 @@ use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDir
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, RequestOrigin, exclusive};
 use crate::user::sessions::StanzaSource;
 use crate::user::timer::UserTimer;
-use crate::user::{User, UserContinuation};
+use crate::user::{AccountFact, User, UserContinuation};
 use crate::{ArchiveRetention, HostProfile, stored};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, RequestId};
@@ -208,9 +208,9 @@ impl User {
 
     /// Removes old entries, except those for which a recipient or any client still waits. Unlike a deletion,
     /// retention takes no message away from a sleeping client. A later run removes the entry.
-    pub(crate) fn remove_expired(&mut self, query_result: &[QueryResult], effects: &mut Effects) {
+    pub(crate) fn remove_expired(&mut self, now: Now, query_result: &[QueryResult], effects: &mut Effects) {
         let mut expiry = std::mem::take(&mut self.expiry);
-        expiry.remove(
+        let removed = expiry.remove(
             query_result,
             |id| self.is_in_flight(id),
             &self.delivery,
@@ -218,6 +218,9 @@ impl User {
             effects,
         );
         self.expiry = expiry;
+        if !removed.is_empty() {
+            self.emit(now, AccountFact::Pruned, effects);
+        }
     }
 
     /// Removes entries on an operator's command, except the messages that no client has received.
@@ -225,6 +228,9 @@ impl User {
         let is_delivered = |id: &LogId| self.inbox.is_held(*id).is_none() && !self.delivery.is_unsettled(*id);
         let delivered: BTreeSet<LogId> = ids.iter().copied().filter(is_delivered).collect();
         self.erase_entries(now, &delivered, effects);
+        if !delivered.is_empty() {
+            self.emit(now, AccountFact::Pruned, effects);
+        }
     }
 
     fn is_in_flight(&self, id: LogId) -> bool {

@@ -215,6 +215,26 @@ fn deleted_and_expired_messages_leave_the_list() {
 }
 
 #[test]
+fn older_messages_that_expire_or_are_deleted_are_no_longer_unread() {
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, BOB]);
+    writes(&mut scenario, BOB, &["b1"]);
+    scenario.advance_time(3 * 86_400);
+    writes(&mut scenario, BOB, &["b2", "b3"]);
+    assert_eq!(chats(&mut scenario), ["b3 3"]);
+    scenario.advance_time(60);
+    scenario.expires();
+    assert_eq!(chats(&mut scenario), ["b3 2"]);
+    let query = stentor_engine::StoreQuery::LogBefore { before: None, limit: 2 };
+    let stentor_engine::QueryResult::Log(rows) = &scenario.read("alice@a.example", &[query])[0] else {
+        panic!()
+    };
+    let older = rows.iter().map(|row| row.id).min().unwrap();
+    scenario.commands(key("alice@a.example"), EntityCommand::RemoveArchived(vec![older]));
+    assert_eq!(chats(&mut scenario), ["b3 1"]);
+}
+
+#[test]
 fn long_archive_is_summarized_in_batches_and_count_caps_at_999() {
     let mut scenario = new_scenario();
     writes(&mut scenario, CAROL, &["c1"]);
