@@ -85,8 +85,11 @@ impl AccountListener for PushListener {
                     account.call_with_count(request, count);
                 }
             }
-            // A read marker, or an answer. The list of chats counts them only later, or when it is asked.
+            // A read marker, an answer or a deletion. The list of chats counts them only later, or when it is asked.
             AccountFact::Sent { .. }
+            | AccountFact::SendRefused(_)
+            | AccountFact::Deleted(_)
+            | AccountFact::Pruned
             | AccountFact::ItemPublished { node: ns::DISPLAYED, .. }
             | AccountFact::UnreadDecreased => account.schedule_badge_check(),
             AccountFact::Removing { .. } => {

@@ -103,6 +103,21 @@ fn badge_falls_after_reading_on_another_device() {
 }
 
 #[test]
+fn badge_falls_after_a_marker_to_a_blocked_sender() {
+    let mut scenario = new_scenario(true);
+    replaces_registration(&mut scenario, &[&[("app", "ios"), ("device_id", "t")]]);
+    scenario.come_online(&[DESKTOP]);
+    writes(&mut scenario, "1");
+    assert_eq!(requests(&mut scenario), ["t message 1"]);
+    let block = "<block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block>";
+    scenario.sends(DESKTOP, &format!("<iq type='set' id='b'>{block}</iq>"));
+    let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/>";
+    scenario.sends(DESKTOP, &format!("<message to='bob@b.example' type='chat'>{marker}</message>"));
+    scenario.advance_time(4);
+    assert_eq!(requests(&mut scenario), ["t badge 0"]);
+}
+
+#[test]
 fn voip_token_gets_only_calls_that_ring() {
     let mut scenario = new_scenario(true);
     let ordinary = [("app", "android"), ("device_id", "alert")];
