@@ -127,6 +127,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.notification_kind(stanza, self.now.unix)
     }
 
+    /// True if the chat of a received stanza is muted in the list of chats now.
+    pub(crate) fn is_chat_muted(&self, stanza: &Stanza) -> bool {
+        self.user.is_muted(stanza, self.now.unix)
+    }
+
     /// Why a message from this address would be refused now, in words for an operator.
     pub(crate) fn rejection_reason(&self, from: &Jid) -> Option<String> {
         self.user.rejection_reason(from)

@@ -107,6 +107,13 @@ impl Notification {
         self.sender.as_deref().is_some_and(|address| address == sender.bare() || address == sender.as_str())
     }
 
+    /// An empty message in the same chat, from the same sender. `None` if the sender is not known.
+    pub(super) fn empty_message(&self) -> Option<Stanza> {
+        let sender = Jid::parse(self.sender.as_deref()?).ok()?;
+        let message_type = if self.is_groupchat { MessageType::Groupchat } else { MessageType::Chat };
+        Some(Stanza::message(message_type).with_from(sender))
+    }
+
     /// Removes the text if it is too old to be sent.
     pub(super) fn remove_expired_text(&mut self, at: u64) {
         if self.text_expires_at.is_some_and(|expires_at| expires_at <= at) {

@@ -151,8 +151,12 @@ impl PushView<'_> {
     /// Wakes these clients for these messages.
     fn wake(&mut self, at: u64, clients: &[u8], mut triggers: Vec<WakeTrigger>) {
         // The sender may have been blocked, or the chat muted, while the message has waited.
-        triggers
-            .retain(|trigger| trigger.stanza().is_none_or(|stanza| self.notification_kind(stanza).is_some()));
+        triggers.retain(|trigger| match trigger {
+            WakeTrigger::Received(_, stanza) => self.notification_kind(stanza).is_some(),
+            WakeTrigger::Restored(notification) => notification
+                .empty_message()
+                .is_none_or(|message| !self.is_from_blocked(&message) && !self.is_chat_muted(&message)),
+        });
         triggers.sort_by_key(|trigger| trigger.reason() != NotificationKind::Call);
         for number in clients.iter().copied() {
             let each = if self.has_content(number) { triggers.len() } else { 1 };

@@ -3,6 +3,7 @@
 use super::push_apps::{BOB, PHONE, new_scenario, registers, respond, responds_to_calls, shown, writes};
 use crate::Scenario;
 use std::collections::BTreeSet;
+use stentor_engine::EntityCommand;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::push::{PushRequest, PushVerdict};
 
@@ -169,4 +170,24 @@ fn notification_is_not_retried_after_its_sender_is_blocked() {
     scenario.sends(laptop, &format!("<iq type='set' id='b'>{block}</iq>"));
     let pushed: Vec<_> = (0..20).flat_map(|_| shown_after(&mut scenario, 10)).collect();
     assert!(pushed.iter().all(|line| !line.contains("bob@b.example")), "{pushed:?}");
+}
+
+#[test]
+fn chat_that_was_muted_after_its_message_stays_silent_after_a_crash() {
+    for is_muted in [false, true] {
+        let mut scenario = new_scenario(true);
+        let laptop = "alice@a.example/laptop";
+        scenario.come_online(&[PHONE, laptop]);
+        scenario.enables_sm(PHONE, true);
+        writes(&mut scenario, "1");
+        if is_muted {
+            let query = "<query xmlns='erlang-solutions.com:xmpp:inbox:0#conversation' jid='bob@b.example'>\
+                <mute>86400</mute></query>";
+            scenario.sends(laptop, &format!("<iq type='set' id='q'>{query}</iq>"));
+        }
+        scenario.restarts();
+        scenario.command(ALICE, EntityCommand::Flush);
+        let pushed: Vec<_> = (0..6).flat_map(|_| shown_after(&mut scenario, 10)).collect();
+        assert_eq!(pushed.len(), usize::from(!is_muted), "{pushed:?}");
+    }
 }
