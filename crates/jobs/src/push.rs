@@ -25,8 +25,8 @@ pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
 const RESULTS: [&str; 6] =
     ["accepted", "gone", "later", "misconfigured", "message-rejected", "device-rejected"];
 
-/// The name of a verdict among the [`RESULTS`].
-fn result_name(verdict: PushVerdict) -> &'static str {
+/// The name under which the metrics count a verdict.
+pub fn result_name(verdict: PushVerdict) -> &'static str {
     match verdict {
         PushVerdict::Accepted => "accepted",
         PushVerdict::Gone => "gone",

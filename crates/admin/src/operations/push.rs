@@ -43,6 +43,9 @@ pub struct PushEntry {
     pub error: Option<String>,
     /// True if the push service has been refusing notifications for hours, and is retried only once a day.
     pub is_off: bool,
+    /// True if that error is not followed by a retry, so that only the next message tries again.
+    #[serde(default)]
+    pub is_dropped: bool,
 }
 
 impl Operation for Check {
@@ -102,6 +105,7 @@ fn push(item: ElementRef<'_>) -> PushEntry {
         answered_seconds: since("answered"),
         error: item.attribute("error").map(str::to_owned),
         is_off: item.attribute("off").is_some(),
+        is_dropped: item.attribute("dropped").is_some(),
     }
 }
 
@@ -115,6 +119,10 @@ fn registration_problem(push: &PushEntry) -> Option<String> {
     match &push.error {
         Some(error) if push.is_off => Some(format!(
             "its push service refused it permanently ({error}, {} ago); the server tries once a day, until the app registers again",
+            ago(push.answered_seconds)
+        )),
+        Some(error) if push.is_dropped => Some(format!(
+            "its push service could not wake it ({error}, {} ago); the server has dropped that notification, and tries again at the next message",
             ago(push.answered_seconds)
         )),
         Some(error) => Some(format!(

@@ -5,6 +5,7 @@ use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::protocol::push::{ListAppRegistrations, PushNotification, PushRequest, PushVerdict};
+use stentor_jobs::push::result_name;
 
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::AccountJid;
@@ -96,6 +97,9 @@ pub struct PushTestResult {
     pub app: String,
     /// The meaning of the response: `accepted`, `gone`, `later` or `misconfigured`.
     pub verdict: String,
+    /// The verdict as the metrics count it, which tells `device-rejected` and `message-rejected` from `misconfigured`.
+    #[serde(default)]
+    pub result: Option<String>,
     /// The response's status and reason, or why there was no response.
     pub answer: String,
 }
@@ -129,7 +133,8 @@ impl Operation for Test {
             .into_iter()
             .map(|to| PushRequest { to, notification: notification.clone(), number: 0 })
             .map(|call| async move {
-                let (verdict, result) = context.push_apps.send(&call).await;
+                let (verdict, answer) = context.push_apps.send(&call).await;
+                let result = Some(result_name(verdict).to_owned());
                 let verdict = match verdict {
                     PushVerdict::Accepted => "accepted",
                     PushVerdict::Gone => "gone",
@@ -142,7 +147,8 @@ impl Operation for Test {
                     resource: call.to.resource,
                     app: call.to.app,
                     verdict: verdict.to_owned(),
-                    answer: result,
+                    result,
+                    answer,
                 }
             });
         Ok(PushTestReport { entries: join_all(calls).await })
@@ -150,7 +156,8 @@ impl Operation for Test {
 
     fn format_output(&self, tested: &PushTestReport) -> Vec<String> {
         let row = |result: &PushTestResult| {
-            [&result.resource, &result.app, &result.verdict, &result.answer].map(String::clone).to_vec()
+            let verdict = result.result.as_ref().unwrap_or(&result.verdict);
+            [&result.resource, &result.app, verdict, &result.answer].map(String::clone).to_vec()
         };
         table(&["CLIENT", "APP", "VERDICT", "ANSWER"], &tested.entries.iter().map(row).collect::<Vec<_>>())
     }

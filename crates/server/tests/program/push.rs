@@ -119,6 +119,19 @@ fn outage_needs_attention_and_calls_are_counted() {
 
 #[test]
 #[ignore = "needs OpenSSL"]
+fn rejected_device_is_reported_as_such() {
+    let (server, google) = with_fcm();
+    respond_with(&google, 403, "SENDER_ID_MISMATCH");
+    assert_output(&server, PUSH_TEST, 1, "device-rejected");
+    romeo_writes(&server, "Hello");
+    wait_for("the dropped notification in the check", || {
+        let output = server.command(&["check", "push", JULIET]);
+        String::from_utf8(output.stdout).unwrap().contains("has dropped that notification")
+    });
+}
+
+#[test]
+#[ignore = "needs OpenSSL"]
 fn notification_is_retried_after_a_kill() {
     let (server, google) = with_fcm();
     respond_with(&google, 503, "UNAVAILABLE");

@@ -260,6 +260,9 @@ impl PushListener {
                 item = item.attr("answered", at.to_string());
                 if let Some(error) = error {
                     item = item.attr("error", &**error);
+                    if client.pending.is_none() {
+                        item = item.attr("dropped", "true");
+                    }
                 }
             }
             if client.is_off {
