@@ -78,7 +78,8 @@ fn recount_unread(after: u64, prunings: u64) -> HandlerResult {
             let chats = ChatRecord::from_rows(rows.first());
             let has_more = chats.len() == BATCH_SIZE as usize && view.summary()?.unread_messages > 0;
             let next = if has_more { chats.last().map(|chat| chat.last) } else { None };
-            let unread = chats.into_iter().filter(|chat| chat.behind > 0 && room_for_chat(&chat.with).is_none());
+            let unread =
+                chats.into_iter().filter(|chat| chat.behind > 0 && room_for_chat(&chat.with).is_none());
             let changed: ChangedChats = unread.map(|chat| (chat.with, 0)).collect();
             count_all(
                 view,
