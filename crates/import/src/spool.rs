@@ -168,15 +168,15 @@ pub(crate) fn owner_key(owner: &TransferOwner) -> String {
         TransferOwner::Account(jid) => format!("a{jid}"),
         TransferOwner::Host(domain) => format!("h{domain}"),
         TransferOwner::Room(jid) => format!("r{jid}"),
-        TransferOwner::Node { service, name } => format!("s{service}/{name}"),
         TransferOwner::Group(jid) => format!("t{jid}"),
+        TransferOwner::Node { service, name } => format!("u{service}/{name}"),
     }
 }
 
 pub(crate) fn parse_owner_key(key: &str) -> TransferOwner {
     let (kind, address) = key.split_at_checked(1).unwrap_or_default();
     match (kind, address.split_once('/')) {
-        ("s", Some((service, name))) => {
+        ("u", Some((service, name))) => {
             TransferOwner::Node { service: service.to_owned(), name: name.to_owned() }
         }
         ("r", _) => TransferOwner::Room(address.to_owned()),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The entity to which records belong. Owners are imported in the order of these variants, so that an account exists
-/// when a room notifies it of its membership.
+/// when a room notifies it of its membership, and a roster has the contacts of its groups when a node checks it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferOwner {
@@ -15,6 +15,8 @@ pub enum TransferOwner {
     Host(String),
     /// A room, by its address.
     Room(String),
+    /// A group, by its id and its host: `id@host`.
+    Group(String),
     /// A node of a publish-subscribe service.
     Node {
         /// The domain of the service.
@@ -22,8 +24,6 @@ pub enum TransferOwner {
         /// The name of the node.
         name: String,
     },
-    /// A group, by its id and its host: `id@host`.
-    Group(String),
 }
 
 impl TransferOwner {

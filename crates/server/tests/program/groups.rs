@@ -273,3 +273,27 @@ fn import_without_the_groups_file_deletes_nothing() {
     assert!(run_json(&server, "user show carl@example.org")["disabled"].is_object());
     stop(server);
 }
+
+#[test]
+fn imported_node_keeps_the_subscribers_that_a_group_allows() {
+    let one = CheckedServer::start(&[]);
+    for account in [ANNA, BERT] {
+        one.ensure_account(account);
+    }
+    run_json(&one, &format!("group create {SALES} {ANNA} {BERT} --room"));
+    wait_for_members(&one, SALES);
+    run_json(&one, &format!("node create {ANNA} news access_model=presence notification_type=normal"));
+    run_json(&one, &format!("node subscribe {BERT} news"));
+    wait_for("the node is listed", || run_json(&one, &format!("node list {BERT}")) != json!([]));
+    export(&one);
+
+    let other = CheckedServer::start(&[]);
+    import(&other, &[&one.folder().join("export")]);
+    other.run_json(&["node", "publish", ANNA, "news", "<a xmlns='urn:example'/>"]);
+    let mut bert = TestClient::bound(&other, address("groups"), &format!("{BERT}/a"));
+    bert.send("<presence/>");
+    bert.read_until("urn:example");
+    drop(bert);
+    stop(one);
+    stop(other);
+}

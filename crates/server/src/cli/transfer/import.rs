@@ -17,6 +17,7 @@ use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, Mi
 use stentor_transfer::TransferOwner;
 
 use super::domains::SourceDomains;
+use super::groups::PendingGroups;
 use super::owner::ImportRun;
 use super::postgres::PostgresSource;
 use super::renewal::{IN_USE, ServerImportHistory};
@@ -118,8 +119,15 @@ fn import(
     let domains = domains(&spool, arguments, cli_session, &mut summary)?;
     let spool = Mutex::new(spool);
     let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run, level);
+    let pending_groups = PendingGroups::default();
     let done = for_each_owner(&spool, |owner| {
-        domains.for_owner(owner).map_or(Ok(()), |domain| run.import_owner(owner, domain))
+        let Some(domain) = domains.for_owner(owner) else { return Ok(()) };
+        match owner {
+            TransferOwner::Group(group) if !arguments.dry_run => pending_groups.add(group),
+            TransferOwner::Node { .. } => pending_groups.wait(cli_session)?,
+            _ => {}
+        }
+        run.import_owner(owner, domain)
     });
     done.map_err(|TransferAbortError(cli_error)| CliError {
         message: format!("{}\nrun the same command again to continue the import", cli_error.message),

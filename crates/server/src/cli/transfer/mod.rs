@@ -3,6 +3,7 @@
 
 mod domains;
 mod export;
+mod groups;
 mod import;
 #[cfg(feature = "mysql")]
 mod mysql;
