@@ -1,7 +1,7 @@
 //! XEP-0402 PEP Native Bookmarks, version 1.2.0: each room is an item of a node. Old clients only know the list of
 //! XEP-0048, in a node of its own or in private storage (XEP-0049). They read and change the same rooms by that list.
 //!
-//! Other content of such a list stays in private storage.
+//! Other content of such a list stays in private storage. So does a room without a valid address.
 
 use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
@@ -189,6 +189,18 @@ impl<'a> BookmarkIndex<'a> {
         let exact = self.by_id.get(room).copied();
         exact.or_else(|| self.by_room.get(&Jid::parse(room).ok()?).copied())
     }
+
+    /// The id of the item for a child of a list. `None` if it is no room, or a new one without a valid address.
+    fn item_id(&self, child: ElementRef<'_>) -> Option<Box<str>> {
+        if !child.is("conference", OLD) {
+            return None;
+        }
+        let address = child.attribute("jid")?;
+        match self.find(address) {
+            Some((id, _)) => Some(id.clone()),
+            None => Jid::parse(address).ok().map(|jid| jid.as_str().into()),
+        }
+    }
 }
 
 /// Reads all rooms, and the other content of the list.
@@ -227,7 +239,8 @@ pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerRe
     with_bookmarks(move |account, request, node, items| {
         let changes = changes(&list, &items);
         account.change_items(request, BOOKMARKS, node, &items, changes)?;
-        let others = list.children().filter(|child| !child.is("conference", OLD));
+        let index = BookmarkIndex::new(&items);
+        let others = list.children().filter(|child| index.item_id(*child).is_none());
         let others = others.fold(ElementBuilder::new("storage", OLD), ElementBuilder::child);
         private::put(&others.build(), &mut account.out);
         account.notify_list(request, &list);
@@ -239,28 +252,18 @@ pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerRe
 fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
     let mut changes = pep::publish::ItemChanges::new();
     let mut named = BTreeSet::new();
-    let mut has_unreadable = false;
     let index = BookmarkIndex::new(items);
-    for room in list.children().filter(|child| child.is("conference", OLD)) {
-        let address = room.attribute("jid").unwrap_or_default();
-        let Ok(jid) = Jid::parse(address) else {
-            has_unreadable = true;
-            continue;
-        };
-        let existing = index.find(address);
-        let id: Box<str> = existing.map_or_else(|| jid.as_str().into(), |(id, _)| id.clone());
-        let before = existing.and_then(|(_, item)| item.payload());
+    for room in list.children() {
+        let Some(id) = index.item_id(room) else { continue };
+        let before = index.find(&id).and_then(|(_, item)| item.payload());
         let new = to_native(room, before.as_ref());
         let is_first = named.insert(id.clone());
         if is_first && before.as_ref() != Some(&new) {
             changes.push((id, Some(item::serialize_payload(new.root()))));
         }
     }
-    // If a room of the list cannot be read, no missing room is removed.
-    if !has_unreadable {
-        let gone = items.iter().filter(|(id, _)| !named.contains(id));
-        changes.extend(gone.map(|(id, _)| (id.clone(), None)));
-    }
+    let gone = items.iter().filter(|(id, _)| !named.contains(id));
+    changes.extend(gone.map(|(id, _)| (id.clone(), None)));
     changes
 }
 
@@ -292,9 +295,9 @@ mod tests {
 
     #[test]
     fn returned_bookmark_list_changes_nothing() {
-        let items = items(&[PLAY, ORCHARD]);
+        let items = items(&[PLAY, ORCHARD, ("not valid@c.example", ORCHARD.1)]);
         let list = list(None, &items);
-        assert_eq!(list.children().count(), 2);
+        assert_eq!(list.children().count(), 3);
         assert_eq!(changes(&list, &items), Vec::new());
     }
 
@@ -310,7 +313,7 @@ mod tests {
             };
             let mut expected: pep::publish::ItemChanges =
                 vec![("Team@c.example".into(), Some(renamed.into()))];
-            assert_eq!(changes_with("<conference/>"), expected);
+            assert_eq!(changes_with("<conference jid='orchard@c.example'/>"), expected);
             // A room that is listed twice does not prevent the removal of another.
             expected.push((ORCHARD.0.into(), None));
             assert_eq!(changes_with("<conference jid='team@c.example'/>"), expected);
@@ -335,7 +338,5 @@ mod tests {
             ("orchard@c.example".into(), None),
         ];
         assert_eq!(got, expected);
-        // A broken list removes nothing.
-        assert_eq!(changes(&list("<conference/>"), &items), Vec::new());
     }
 }

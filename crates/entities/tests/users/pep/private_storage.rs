@@ -93,3 +93,14 @@ fn bookmark_list_makes_room_in_a_small_node() {
     let got = pubsub(&mut scenario, "get", &format!("<items node='{node}'/>"));
     assert_eq!(got.matches("<item ").count(), 4, "{got}");
 }
+
+#[test]
+fn bookmark_list_with_an_invalid_address_replaces_the_stored_one() {
+    let mut scenario = Scenario::online(&[A]);
+    for second in ["jid='two@c.example'", "jid='line 5@c.example'", "name='No address'"] {
+        let rooms = format!("<conference jid='one@c.example'/><conference {second}/>");
+        let list = format!("<storage xmlns='storage:bookmarks'>{rooms}</storage>");
+        check(&mut scenario, "set", &list, Ok(""));
+        check(&mut scenario, "get", "<storage xmlns='storage:bookmarks'/>", Ok(&list));
+    }
+}
