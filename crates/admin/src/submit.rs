@@ -9,8 +9,10 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
-use stentor_entities::submission::{RECEIPTS, StanzaSubmission, SubmissionReceipt};
+use stentor_engine::{CommandReply, EntityKey, FormatLevel, QueryResult, StoreQuery, StoredRecord};
+use stentor_entities::submission::{
+    RECEIPTS, StanzaSubmission, SubmissionReceipt, node_created_at, node_creation_query,
+};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 use crate::limits::{IDEMPOTENCY_KEY_BYTES_MAX, RECEIPT_SWEEP_BATCH_SIZE, RECEIPT_TTL};
@@ -74,10 +76,27 @@ impl IdempotentRequest {
         }
         let input = serde_json::to_string(input).map_err(ControlError::unexpected)?;
         let name = digest(&format!("{} {key}", entity.jid()));
+        Self::with_receipt(entity, name, digest(&input))
+    }
+
+    /// Fails while another request with this receipt name is in flight.
+    fn with_receipt(entity: EntityKey, name: String, input_digest: String) -> OperationResult<Self> {
         if !IN_FLIGHT.lock().insert(name.clone()) {
             return Err(in_flight_error());
         }
-        Ok(Self { entity, receipt: Some((name, digest(&input))) })
+        Ok(Self { entity, receipt: Some((name, input_digest)) })
+    }
+
+    /// Adds the node's creation time to the receipt's name. A deleted node leaves its receipts behind, and they must not
+    /// count for a new node of the same name. Below format level 4, another member would not find such a receipt.
+    pub(crate) async fn scope_to_current_node(self, context: &AdminContext) -> OperationResult<Self> {
+        let Some((name, input_digest)) = self.receipt.clone() else { return Ok(self) };
+        if context.administration.level() < FormatLevel::V4 {
+            return Ok(self);
+        }
+        let query_result = context.read(self.entity.clone(), vec![node_creation_query()]).await?;
+        let Some(created) = node_created_at(&query_result) else { return Ok(self) };
+        Self::with_receipt(self.entity.clone(), digest(&format!("{name} {created}")), input_digest)
     }
 
     /// Returns the result of the earlier request with this key, if there was one.

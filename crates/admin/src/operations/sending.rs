@@ -198,6 +198,11 @@ impl Operation for Publish {
             return Err(ControlError::bad_request("the node name is not valid; choose another name"));
         };
         let request = IdempotentRequest::new(key, self.idempotency_key.as_deref(), &self)?;
+        // A receipt from before format level 4 is scoped to the node's name.
+        if let Some(first) = request.previous_result(context).await? {
+            return Ok(first);
+        }
+        let request = request.scope_to_current_node(context).await?;
         if let Some(first) = request.previous_result(context).await? {
             return Ok(first);
         }
@@ -323,11 +328,14 @@ pub(super) fn validate_text(text: &str) -> OperationResult<()> {
 }
 
 fn element(xml: &str) -> OperationResult<Element> {
-    let element = Element::parse(xml, ns::CLIENT);
-    let element = element
-        .map_err(|error| ControlError::bad_request(format!("xml must be exactly one element: {error}")))?;
-    if element.namespace() == ns::CLIENT || is_internal(element.namespace()) {
+    let parse = |default_namespace: &str| {
+        Element::parse(xml, default_namespace)
+            .map_err(|error| ControlError::bad_request(format!("xml must be exactly one element: {error}")))
+    };
+    let in_stanza = parse(ns::CLIENT)?;
+    if in_stanza.namespace() == ns::CLIENT || is_internal(in_stanza.namespace()) {
         return Err(ControlError::bad_request("the element in xml needs a namespace of its own"));
     }
-    Ok(element)
+    // Namespaces in XML 1.0, 6.2: descendants without a namespace must not inherit that of the stanza.
+    parse("")
 }

@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::BareJid;
 
+/// The name of the [`NodeCreationRecord`].
+const CREATION_RECORD: &str = "founded";
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
 /// Senders whose reliable messages are remembered.
@@ -47,6 +49,17 @@ pub(super) struct NodeCreationRecord {
     /// False for a node from before services had shards.
     #[serde(default)]
     has_parts: bool,
+}
+
+/// Returns the store query for the creation of a service's node.
+pub fn node_creation_query() -> StoreQuery {
+    StoreQuery::Record { collection: NODE, key: CREATION_RECORD.into() }
+}
+
+/// Parses the result of [`node_creation_query`]: milliseconds since 1970 UTC. `None` if the node does not exist.
+pub fn node_created_at(query_result: &[QueryResult]) -> Option<u64> {
+    let [QueryResult::Record(Some(record))] = query_result else { return None };
+    stored::decode::<NodeCreationRecord>(&record.value).map(|creation| creation.at)
 }
 
 /// The store queries before the first event.
@@ -85,7 +98,7 @@ impl ServiceNode {
         };
         self.delivery.recover_tail(tail);
         let record = |name| node.iter().find(|record| &*record.key == name);
-        self.creation = record("founded").and_then(|record| stored::decode(&record.value));
+        self.creation = record(CREATION_RECORD).and_then(|record| stored::decode(&record.value));
         self.has_shards = self.creation.as_ref().is_none_or(|creation| creation.has_parts);
         self.imported = record(IMPORT_RECORD).and_then(|record| ImportState::recover(&record.value));
         if let Some(due) = record(DUE_RECORD) {
@@ -148,7 +161,7 @@ impl ServiceNode {
         self.delivery.begin_at(now.unix);
         let record = NodeCreationRecord { v: 1, at: now.unix, by: by.into(), has_parts: true };
         self.has_shards = true;
-        effects.put(NODE, "founded", serde_json::json!(record).to_string());
+        effects.put(NODE, CREATION_RECORD, serde_json::json!(record).to_string());
         self.creation = Some(record);
         self.put_node(effects);
         self.report_listing(now, effects);
@@ -173,7 +186,7 @@ impl ServiceNode {
         users.dedup();
         self.subscribers.clear(effects);
         self.recheck.cancel();
-        effects.delete(NODE, "founded");
+        effects.delete(NODE, CREATION_RECORD);
         effects.delete(NODE, "node");
         self.creation = None;
         if self.imported.take().is_some() {

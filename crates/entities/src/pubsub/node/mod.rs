@@ -69,6 +69,7 @@ use subscribers::SubscriptionTable;
 
 pub(crate) use jid_interner::JidInterner;
 pub(crate) use load::default_config;
+pub use load::{node_created_at, node_creation_query};
 pub(crate) use relay::NodeRelay;
 pub(crate) use subscribers::default_options;
 pub(crate) use transfer::EXPORTED;

@@ -125,3 +125,34 @@ fn list_continues_after_the_first_page_of_the_service() {
     });
     api.stop();
 }
+
+#[test]
+fn new_node_inherits_no_idempotency_key() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let node = json!({ "jid": JULIET, "node": "news" });
+    let item =
+        json!({ "from": JULIET, "node": "news", "xml": "<a xmlns='urn:example'/>", "idempotency_key": "k" });
+    for _ in 0..2 {
+        api.call("node.create", node.clone());
+        assert_eq!(api.call("node.publish", item.clone())["is_repeat"], false);
+        assert_eq!(api.call("node.publish", item.clone())["is_repeat"], true);
+        api.call("node.delete", node.clone());
+    }
+    api.stop();
+}
+
+#[test]
+fn child_of_a_payload_stays_without_a_namespace() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("node.create", json!({ "jid": JULIET, "node": "news" }));
+    let payload = "<s:a xmlns:s='urn:example'><line>5</line></s:a>";
+    api.call("node.publish", json!({ "from": JULIET, "node": "news", "xml": payload }));
+    let xml = format!(
+        "<iq type='get' id='i' to='{SERVICE}'><pubsub xmlns='{PUBSUB}'><items node='news'/></pubsub></iq>"
+    );
+    let items = api.call("stanza.send", json!({ "from": JULIET, "xml": xml })).to_string();
+    assert!(items.contains("<line xmlns=''>5</line>"), "{items}");
+    api.stop();
+}
