@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_LEVEL, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
 use crate::operations::users;
 use crate::registry::VERSION;
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, Caller, CallerIdentity, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -51,7 +52,10 @@ impl AuditEvent {
         let is_domain_evident = self.room.is_some() || account_domain == self.domain.as_deref();
         let domain = if is_domain_evident { &None } else { &self.domain };
         let subjects = [&self.room, &self.account, domain, &self.detail, &self.created];
-        subjects.into_iter().flatten().map(String::as_str).collect()
+        let mut subjects: Vec<&str> = subjects.into_iter().flatten().map(String::as_str).collect();
+        // The detail of an operation on a domain is that domain.
+        subjects.dedup();
+        subjects
     }
 }
 
@@ -136,11 +140,7 @@ impl<'a> PendingAudit<'a> {
         if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }
-        let domain = match (&caller.domain, target.domains.first()) {
-            (Some(own), _) => Some(own.clone()),
-            (None, Some(named)) => context.host_of(named),
-            (None, None) => target.defaults_to_first_host.then(|| context.first_host()),
-        };
+        let domain = context.audit_domain(caller, &target).await;
         let event = AuditEvent {
             by: caller.identity.to_string(),
             operation: metadata.name.to_owned(),
@@ -228,6 +228,41 @@ impl<'a> PendingAudit<'a> {
 }
 
 impl AdminContext {
+    /// The domain whose log gets the entry of an operation. `None` for the whole server.
+    async fn audit_domain(&self, caller: &Caller, target: &OperationTarget) -> Option<String> {
+        if caller.domain.is_some() {
+            return caller.domain.clone();
+        }
+        if let Some(source) = &target.audited_domain
+            && let Some(domain) = self.resolve_audited_domain(source).await
+        {
+            return Some(domain);
+        }
+        match target.domains.first() {
+            Some(named) => self.host_of(named),
+            None => target.defaults_to_first_host.then(|| self.first_host()),
+        }
+    }
+
+    /// `None` if the store does not respond, which the operation itself reports. Also `None` for the rights of a
+    /// removed domain, which a later tenant with the same name must not see.
+    async fn resolve_audited_domain(&self, source: &AuditedDomain) -> Option<String> {
+        let (domain, granted_at) = match source {
+            AuditedDomain::Named(domain) => return Some(domain.clone()),
+            AuditedDomain::HostOf(domain) => return self.host_of(domain),
+            AuditedDomain::OfToken(id) => {
+                let token = self.token_with_id(id).await.ok().flatten()?;
+                (token.domain?, token.created)
+            }
+            AuditedDomain::OfRole(account) => {
+                let grant = self.stored_grant(account).await.ok().flatten()?;
+                (grant.scope.domain?, grant.scope.since)
+            }
+        };
+        let is_removed = self.is_domain_removed_since(Some(domain.as_str()), granted_at);
+        (!is_removed).then_some(domain)
+    }
+
     /// Records that a user has deleted their own account in an app. The account is gone already.
     pub(crate) async fn audit_self_removal(self, account: BareJid) {
         let target = OperationTarget::account(&account).detail("in an app".to_owned());

@@ -2,6 +2,19 @@
 
 use stentor_xmpp::BareJid;
 
+/// The source of an audit entry's domain, if the caller's rights are not checked against that domain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AuditedDomain {
+    /// This domain, which need not be served.
+    Named(String),
+    /// The host to which this domain belongs.
+    HostOf(String),
+    /// The domain to which the token with this id is limited.
+    OfToken(String),
+    /// The domain to which the role of this account is limited.
+    OfRole(BareJid),
+}
+
 /// The target of an operation. It goes into the audit log, so it must hold no secret and no message text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperationTarget {
@@ -15,6 +28,8 @@ pub struct OperationTarget {
     pub(crate) is_continued: bool,
     /// The accounts that it changes. A caller with fewer rights than one of them is refused.
     pub(crate) subjects: Vec<BareJid>,
+    /// In the audit log, it takes precedence over `domains`.
+    pub(crate) audited_domain: Option<AuditedDomain>,
     pub(crate) account: Option<String>,
     pub(crate) room: Option<String>,
     pub(crate) detail: Option<String>,
@@ -74,6 +89,11 @@ impl OperationTarget {
     /// Names this account in the audit log. It may be of any domain.
     pub fn with_audited_account(self, account: &impl ToString) -> Self {
         Self { account: Some(account.to_string()), ..self }
+    }
+
+    /// Puts the audit entry into the log of this domain. It does not change who may call the operation.
+    pub(crate) fn with_audited_domain(self, domain: AuditedDomain) -> Self {
+        Self { audited_domain: Some(domain), ..self }
     }
 
     /// Marks the operation as a later batch of one command. From the control socket, only the first batch is audited.

@@ -12,6 +12,7 @@ use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
 use crate::last_administrator::AffectedAccounts;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget, ResultPage, administrators,
@@ -208,7 +209,7 @@ impl Operation for Revoke {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid)
+        OperationTarget::account(&self.jid).with_audited_domain(AuditedDomain::OfRole(self.jid.0.clone()))
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {

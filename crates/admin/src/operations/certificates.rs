@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::certificates::CertificateEntry;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::TextFile;
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
     OperationTarget, ResultPage,
@@ -52,7 +53,7 @@ impl Operation for Add {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.clone())
+        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -179,7 +180,7 @@ impl Operation for Renew {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.clone())
+        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -207,7 +208,7 @@ impl Operation for Remove {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.clone())
+        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {

@@ -17,6 +17,7 @@ use crate::domains::{DomainAddition, state_name};
 use crate::inputs::DomainInput;
 use crate::last_administrator::AffectedAccounts;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, DOMAIN_RETRY_DELAY, DOMAINS_PER_CHANGE_MAX};
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget, ResultPage,
@@ -63,6 +64,9 @@ impl Operation for Add {
     type Output = DomainCreationReport;
 
     fn target(&self) -> OperationTarget {
+        if let [domain] = self.domains.as_slice() {
+            return domain_target(domain);
+        }
         let names: Vec<_> = self.domains.iter().map(|domain| domain.as_str()).collect();
         OperationTarget::server().detail(names.join(", "))
     }
@@ -242,7 +246,7 @@ impl Operation for Close {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.to_string())
+        domain_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
@@ -273,7 +277,7 @@ impl Operation for Open {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.to_string())
+        domain_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
@@ -312,7 +316,7 @@ impl Operation for Remove {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().detail(self.domain.to_string())
+        domain_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
@@ -332,6 +336,11 @@ impl Operation for Remove {
         let closed = "the domain is closed; `stentor domain list` shows it until its data is erased";
         vec![if self.wait { "the domain is removed" } else { closed }.to_owned()]
     }
+}
+
+/// The target of a change to one domain. It needs rights for the whole server, and is in the domain's audit log.
+fn domain_target(domain: &DomainInput) -> OperationTarget {
+    OperationTarget::server().with_audited_domain(AuditedDomain::Named(domain.0.clone())).detail(domain.0.clone())
 }
 
 fn entry(host: &VirtualHost) -> DomainEntry {

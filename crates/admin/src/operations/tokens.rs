@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, TOKEN_DAYS_MAX, TOKEN_NAME_CHARS_MAX};
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, ApiToken, Caller, ControlError, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget, ResultPage,
@@ -214,7 +215,7 @@ impl Operation for Revoke {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::filtered(None).detail(self.id())
+        OperationTarget::filtered(None).with_audited_domain(AuditedDomain::OfToken(self.id())).detail(self.id())
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {

@@ -301,6 +301,18 @@ fn token_ends_by_revocation_or_with_its_domain() {
     let second = api.token("--role administer --domain tenant.example");
     assert_eq!((status(&first), status(&second)), (401, 200));
     assert_eq!(column(&api.call_with_token(&second, "token.list", &json!({})).1, "id"), [&second[8..20]]);
-    assert_eq!(column(&api.call_with_token(&second, "audit", &json!({})).1, "created"), [&second[8..20]]);
+    let audit = api.call_with_token(&second, "audit", &json!({})).1;
+    assert_eq!(column(&audit, "operation"), ["token.create", "domain.add"]);
+    assert_eq!(column(&audit, "created"), [&second[8..20], "-"]);
+
+    api.call("admin.grant", json!({ "jid": JULIET, "role": "read", "domain": "tenant.example" }));
+    api.call("admin.revoke", json!({ "jid": JULIET }));
+    api.call("token.revoke", json!({ "id": &second[8..20] }));
+    api.call("domain.close", json!({ "domain": "tenant.example" }));
+    api.call("domain.open", json!({ "domain": "tenant.example" }));
+    assert_eq!(
+        column(&api.call("audit", json!({ "domain": "tenant.example", "limit": 5 })), "operation"),
+        ["domain.open", "domain.close", "token.revoke", "admin.revoke", "admin.grant"]
+    );
     api.stop();
 }
