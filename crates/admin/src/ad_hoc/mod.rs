@@ -168,7 +168,8 @@ async fn handle_request(
         StanzaError::new(StanzaCondition::BadRequest)
             .with_application(format!("<{what} xmlns='{}'/>", ns::COMMANDS))
     };
-    let domain = request.to().unwrap_or(from).domain();
+    // An account can address only its own domain, but its role may be limited to another.
+    let domain = caller.domain.as_deref().unwrap_or_else(|| request.to().unwrap_or(from).domain());
     let is_complete = matches!(command, AdHocCommand::Standard(command) if !command.has_form());
     let form = SubmittedForm::find_in(payload.root()).or_else(|| is_complete.then(SubmittedForm::default));
     match (payload.attribute("action").unwrap_or("execute"), form) {

@@ -9,8 +9,9 @@ use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Jid, ns};
 
 use super::{note, truncate_lines};
+use crate::inputs::AccountJid;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::{AdminContext, Caller, ControlError, OperationEntry, OperationResult};
+use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult};
 
 const FORM_TYPE: &str = "http://jabber.org/protocol/admin";
 const ROSTER: &str = "get-user-roster";
@@ -343,13 +344,21 @@ impl StandardCommand {
         &self,
         form: &SubmittedForm,
         current: &[String],
+        domain: &str,
     ) -> OperationResult<Option<Vec<(&'static str, Value)>>> {
         let (Some(removed_by), [input]) = (self.remove_operation(), self.inputs) else { return Ok(None) };
         let missing = || ControlError::bad_request(format!("the form needs the field {}", input.name));
         let wanted = form.values(input.name).ok_or_else(missing)?;
         let fixed = self.fixed_fields()?;
         // Another spelling of a listed address would add it, and then remove it.
-        let wanted = pasted_addresses(wanted);
+        let mut wanted = pasted_addresses(wanted);
+        if input.field == ACCOUNT.field {
+            for address in &mut wanted {
+                if let Some(account) = AccountJid::from_typed(address, domain) {
+                    *address = account.0.to_string();
+                }
+            }
+        }
         let with = |mut call: serde_json::Map<_, _>, value: &String| {
             call.insert(input.field.to_owned(), json!(value));
             Value::Object(call)
@@ -370,26 +379,41 @@ impl StandardCommand {
         domain: &str,
         form: &SubmittedForm,
     ) -> OperationResult<Element> {
+        let has_server_rights = caller.domain.is_none();
         let caller = self.caller(caller, domain);
+        // The command has limited this caller to the domain, so a refusal is not about the caller's own rights.
+        let is_limited_by_command =
+            has_server_rights && caller.domain.is_some() && self.remove_operation().is_some();
         let mut failures = Vec::new();
         let mut lines = Vec::new();
         let mut output = Value::Null;
         let mut accounts = Vec::new();
-        let calls = match self.diff_calls(form, &self.current_values(context, &caller).await?)? {
+        let calls = match self.diff_calls(form, &self.current_values(context, &caller).await?, domain)? {
             Some(edits) => edits,
             None => self.operation_inputs(form)?.into_iter().map(|input| (self.operation, input)).collect(),
         };
         let is_single = calls.len() == 1;
         for (operation, mut input) in calls {
             let entry = OperationEntry::find(operation)?;
-            // An edited list is compared by whole addresses. A name in it would be added, and then removed.
+            // The addresses of an edited list are complete already.
             if self.remove_operation().is_none() {
                 context.complete_addresses(&caller, entry, domain, &mut input).await?;
             }
             accounts.extend(input.get("jid").and_then(Value::as_str).map(str::to_owned));
             let subject =
                 input.get("jid").and_then(Value::as_str).map(|jid| format!("{jid}: ")).unwrap_or_default();
-            match context.dispatch(&caller, operation, input.clone()).await {
+            let mut outcome = context.dispatch(&caller, operation, input.clone()).await;
+            if let Err(error) = &mut outcome
+                && is_limited_by_command
+                && error.kind == ControlErrorKind::Forbidden
+            {
+                error.message = format!(
+                    "this list changes only accounts of {domain} that have no role beyond that domain; use the \
+                     command `{}` for other accounts",
+                    entry.metadata.command()
+                );
+            }
+            match outcome {
                 Ok(result) => {
                     lines.extend(
                         entry.format_output(&input, &result).iter().map(|line| format!("{subject}{line}")),

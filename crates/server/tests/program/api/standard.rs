@@ -84,7 +84,10 @@ fn commands_respond_at_the_domain_and_at_own_address() {
         }
     }
     let mut edit = |node, field, values: &[&str]| run(&mut romeo, "example.org", node, field, values);
-    edit("edit-admin", "adminjids", &[ROMEO, JULIET]);
+    // The second time, the name must match the listed address.
+    for _ in 0..2 {
+        assert!(edit("edit-admin", "adminjids", &[ROMEO, "juliet"]).contains("status='completed'"));
+    }
     assert_eq!(
         api.call("admin.list", json!({})).to_string().matches("\"domain\":\"example.org\"").count(),
         1
@@ -97,6 +100,14 @@ fn commands_respond_at_the_domain_and_at_own_address() {
     assert_eq!(api.call("s2s.blocked", json!({}))["servers"], json!(["b.example", "c.example"]));
     edit("edit-admin", "adminjids", &[ROMEO]);
     assert_eq!(column(&api.call("admin.list", json!({})), "jid"), [ROMEO]);
+
+    api.run(&format!("admin grant {JULIET} --role administer --domain example.net"));
+    for other in [JULIET, "ann@example.net"] {
+        let refusal = edit("edit-admin", "adminjids", &[ROMEO, other]);
+        assert!(refusal.contains("<forbidden") && refusal.contains("only accounts of example.org"), "{refusal}");
+    }
+    let response = run(&mut juliet, "example.org", "get-user-lastlogin", "accountjids", &["ann"]);
+    assert!(response.contains("<value>ann@example.net</value>"), "{response}");
     drop((romeo, juliet));
     api.stop();
 }
