@@ -73,6 +73,7 @@ pub use operation::{
     Done, LastEntryCursor, Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage,
 };
 pub use operations::OPERATIONS;
+pub use operations::account_sheet::FORMULA_PREFIXES;
 pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entities::account_status::SelfRemovalError;
 pub use stentor_jobs::{ControlError, ControlErrorKind};

@@ -9,7 +9,8 @@ use serde_json::Value;
 use stentor_admin::operations::user_export::{self, AccountExport};
 use stentor_admin::operations::{profiles, user_list};
 use stentor_admin::{
-    ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata, OperationResult,
+    ControlError, FORMULA_PREFIXES, Operation, OperationEffect, OperationEntry, OperationMetadata,
+    OperationResult,
 };
 
 use crate::generic_output::{at, keys, plain, resume_cursor};
@@ -128,7 +129,7 @@ fn lines(rows: impl IntoIterator<Item = Vec<String>>) -> OperationResult<Vec<u8>
 
 /// Puts an apostrophe before a text that a spreadsheet would take for a formula.
 fn escape_formula(cell: String) -> String {
-    let is_formula = cell.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+    let is_formula = cell.trim_start().starts_with(FORMULA_PREFIXES);
     if is_formula { format!("'{cell}") } else { cell }
 }
 

@@ -38,8 +38,11 @@ const GROUP_COLUMNS: &[&str] = &["groups", "group"];
 const IGNORED_MAX: usize = 40;
 
 /// The error for a file without the columns that it needs.
-pub(super) const NO_HEADER: &str =
+const NO_HEADER: &str =
     "the file has no header: add a first row with the columns jid (or username) and password";
+
+/// The characters with which a spreadsheet's formula can begin. Exports put an apostrophe before such a cell.
+pub const FORMULA_PREFIXES: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
 /// The rows of a table.
 pub(crate) struct AccountSheet {
@@ -88,6 +91,14 @@ struct SheetHeader {
 
 fn normalize_name(cell: &str) -> String {
     cell.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Removes the apostrophe that an export has put before a text that looks like a formula.
+fn unescape_formula(cell: &str) -> &str {
+    match cell.strip_prefix('\'') {
+        Some(text) if text.trim_start().starts_with(FORMULA_PREFIXES) => text,
+        _ => cell,
+    }
 }
 
 /// The records of a text, each with its own part of the text. A part above the limit of a row may be cut, and the last.
@@ -209,7 +220,7 @@ impl SheetHeader {
     fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str) -> SheetRow {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
-        let name = cell(self.name).trim();
+        let name = unescape_formula(cell(self.name).trim());
         let written = self.password.map_or("", cell);
         let password = if self.is_padded && !written.contains('"') { written.trim() } else { written };
         let further = raw.matches('\n').count() as u64;
@@ -242,7 +253,7 @@ impl SheetHeader {
             () => detect_corruption("name", name).or_else(|| detect_corruption("password", password)),
         };
         let name_parts: Vec<&str> =
-            self.full_name.iter().flat_map(|at| cell(*at).split_whitespace()).collect();
+            self.full_name.iter().flat_map(|at| unescape_formula(cell(*at)).split_whitespace()).collect();
         let groups = self.groups.map_or("", cell).split([',', ';', '|', '\n']).map(str::trim);
         SheetRow {
             line,
@@ -318,6 +329,7 @@ mod tests {
         check("sep=;\rStaff, 2026;;\r;;\rName;User name;PASSWORD\rAnn Lee;ann;007\r", &["5 ann 007"]);
         check("Password\tDomain\tUser\nx y\tx\t ann \n", &["2 ann@x x y"]);
         check("User\njid,password\na,one", &["3 a one"]);
+        check("jid,password\n'+49@x,'+one\n'a@x,two", &["2 +49@x '+one", "3 'a@x two"]);
         check("username;\nann;\n", &["2 ann "]);
         check("jid, password\na@x, one \n", &["2 a@x one"]);
         check(
@@ -331,6 +343,7 @@ mod tests {
         for (text, full_name, groups) in [
             ("Name,User name,Groups\n Ann  Lee ,ann,\"Sales, EMEA;\"", "Ann Lee", &["Sales", "EMEA"][..]),
             ("login;Last name;First name\nann;Lee;Ann", "Ann Lee", &[]),
+            ("jid,name\nann,'-Ann-", "-Ann-", &[]),
             ("name,group\nann,Sales", "", &["Sales"]),
         ] {
             let sheet = AccountSheet::parse(text).unwrap();

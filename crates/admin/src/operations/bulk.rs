@@ -12,7 +12,7 @@ use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_runtime::PasswordOrigin;
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 
-use super::account_sheet::{AccountSheet, NO_HEADER, SheetRow};
+use super::account_sheet::{AccountSheet, SheetRow};
 use super::sheet_groups::{SheetGroups, group_address};
 use super::{profiles, users};
 use crate::audit::list_addresses;
@@ -148,7 +148,7 @@ impl Operation for Bulk {
         };
         let has_details = rows.iter().any(|row| !row.full_name.is_empty() || !row.groups.is_empty());
         if !has_passwords && !has_details && !rows.iter().take(WALK_PAGE_SIZE).any(has_provider) {
-            return Err(ControlError::refused(NO_HEADER));
+            require_existing_account(context, caller, &rows, &host, &account_column).await?;
         }
         if has_details {
             let level = context.administration.level();
@@ -298,6 +298,23 @@ fn check(context: &AdminContext, caller: &Caller, jid: &BareJid) -> Result<(), S
         return Err("this name is reserved for guests; choose another name".to_owned());
     }
     Ok(())
+}
+
+/// Refuses a file without passwords if none of its first rows names an account that exists.
+async fn require_existing_account(
+    context: &AdminContext,
+    caller: &Caller,
+    rows: &[SheetRow],
+    host: &str,
+    column: &str,
+) -> OperationResult<()> {
+    for row in rows.iter().take(WALK_PAGE_SIZE) {
+        let Ok(jid) = address(row, host, column) else { continue };
+        if check(context, caller, &jid).is_ok() && exists(context, &jid).await? {
+            return Ok(());
+        }
+    }
+    Err(ControlError::refused("the file has no column password, which new accounts need: add that column"))
 }
 
 /// True if a row for this account must have a password: the account is new, and no provider checks its logins.

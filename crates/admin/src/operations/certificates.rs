@@ -53,7 +53,9 @@ impl Operation for Add {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
+        OperationTarget::server()
+            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
+            .detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -180,7 +182,9 @@ impl Operation for Renew {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
+        OperationTarget::server()
+            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
+            .detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -208,7 +212,9 @@ impl Operation for Remove {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().with_audited_domain(AuditedDomain::HostOf(self.domain.clone())).detail(self.domain.clone())
+        OperationTarget::server()
+            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
+            .detail(self.domain.clone())
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {

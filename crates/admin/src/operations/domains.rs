@@ -340,7 +340,9 @@ impl Operation for Remove {
 
 /// The target of a change to one domain. It needs rights for the whole server, and is in the domain's audit log.
 fn domain_target(domain: &DomainInput) -> OperationTarget {
-    OperationTarget::server().with_audited_domain(AuditedDomain::Named(domain.0.clone())).detail(domain.0.clone())
+    OperationTarget::server()
+        .with_audited_domain(AuditedDomain::Named(domain.0.clone()))
+        .detail(domain.0.clone())
 }
 
 fn entry(host: &VirtualHost) -> DomainEntry {

@@ -215,7 +215,9 @@ impl Operation for Revoke {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::filtered(None).with_audited_domain(AuditedDomain::OfToken(self.id())).detail(self.id())
+        OperationTarget::filtered(None)
+            .with_audited_domain(AuditedDomain::OfToken(self.id()))
+            .detail(self.id())
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {

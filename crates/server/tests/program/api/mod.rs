@@ -277,6 +277,17 @@ fn request_fails_if_its_token_is_revoked_before_its_body_arrives() {
 }
 
 #[test]
+fn import_needs_passwords_only_for_new_accounts() {
+    let api = ApiFixture::start(&[]);
+    let input = json!({ "file": format!("jid,name\n{JULIET},\n") });
+    let (status, refusal) = api.call_with_token(&api.token, "user.bulk", &input);
+    assert!(status == 422 && refusal.to_string().contains("no column password"), "{refusal}");
+    api.server.ensure_account(JULIET);
+    assert_eq!(api.call("user.bulk", input)["existing"], 1);
+    api.stop();
+}
+
+#[test]
 fn token_ends_by_revocation_or_with_its_domain() {
     let api = ApiFixture::start(&[]);
     let status = |token: &str| api.call_with_token(token, "user.list", &json!({})).0;

@@ -104,7 +104,10 @@ fn commands_respond_at_the_domain_and_at_own_address() {
     api.run(&format!("admin grant {JULIET} --role administer --domain example.net"));
     for other in [JULIET, "ann@example.net"] {
         let refusal = edit("edit-admin", "adminjids", &[ROMEO, other]);
-        assert!(refusal.contains("<forbidden") && refusal.contains("only accounts of example.org"), "{refusal}");
+        assert!(
+            refusal.contains("<forbidden") && refusal.contains("only accounts of example.org"),
+            "{refusal}"
+        );
     }
     let response = run(&mut juliet, "example.org", "get-user-lastlogin", "accountjids", &["ann"]);
     assert!(response.contains("<value>ann@example.net</value>"), "{response}");
