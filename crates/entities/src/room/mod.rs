@@ -50,7 +50,7 @@ pub(crate) use lifecycle::EXPORTED;
 pub use lifecycle::{OWN_FIELDS, check_room_settings, room_defaults};
 use lifecycle::{RoomConfig, RoomSubject};
 use messages::{
-    PendingClearing, PendingRetraction, RelayedMessages, RemoteInvitations, RoomAdminTask, RoomHistory,
+    PendingClearing, PendingRetraction, RelayedMessages, RemoteRelays, RoomAdminTask, RoomHistory,
     RoomLogState,
 };
 use occupants::{
@@ -152,7 +152,7 @@ pub struct Room {
     delivery: ReliableDelivery,
     held_responses: HeldResponses<Stanza>,
     relayed_messages: RelayedMessages,
-    remote_invitations: RemoteInvitations,
+    remote_relays: RemoteRelays,
     relayed_iqs: LazyBox<RelayedIqs>,
     voices: VoiceTable,
     probes: OccupantProbes,
@@ -204,7 +204,7 @@ impl Entity for Room {
             delivery: ReliableDelivery::new(key, hosts.injected_bugs),
             held_responses: HeldResponses::default(),
             relayed_messages: RelayedMessages::default(),
-            remote_invitations: RemoteInvitations::default(),
+            remote_relays: RemoteRelays::default(),
             relayed_iqs: LazyBox::default(),
             voices: VoiceTable::default(),
             probes: OccupantProbes::default(),

@@ -9,7 +9,7 @@ use crate::room::rights::OccupantRole;
 use crate::room::{Participant, Room, RoomFact};
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
 use crate::{protocol, user};
-use stentor_engine::{Effects, ForwardOutcome, Now};
+use stentor_engine::{Effects, EntityKey, ForwardOutcome, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
@@ -173,6 +173,13 @@ impl Room {
         let original = stanza.from().cloned().zip(stanza.to().cloned());
         let mut reflected = self.reflect(&speaker, stanza);
         reflected.push(&ElementBuilder::new("x", ns::MUC_USER).build());
+        if is_storable
+            && let Some((from, to)) = &original
+            && let Some(client) = clients.first()
+            && matches!(self.hosts.entity_of(client), Some(EntityKey::Domain(_)))
+        {
+            self.remote_relays.record(client.to_bare(), speaker.address.to_jid(), (from, to, reflected.id()));
+        }
         for (index, client) in clients.into_iter().enumerate() {
             let mut stanza = reflected.clone();
             if index > 0 {

@@ -95,7 +95,8 @@ impl Room {
             return Err(StanzaCondition::ItemNotFound.into());
         }
         if is_remote {
-            self.remote_invitations.record(user.clone(), from, stanza);
+            let room = self.jid.to_jid();
+            self.remote_relays.record(user.clone(), room.clone(), (from, &room, stanza.id()));
         }
         if makes_member {
             let member =
@@ -150,15 +151,6 @@ impl Room {
         // 7.8.2. For an address without an account, servers respond with `service-unavailable`.
         let is_unknown = error.condition == StanzaCondition::ServiceUnavailable;
         if is_unknown { StanzaCondition::ItemNotFound.into() } else { error }
-    }
-
-    /// Passes on an error of another server to the inviter, if it refuses an invitation.
-    pub(super) fn on_remote_rejection(&mut self, now: Now, error: &Stanza, effects: &mut Effects) {
-        let Some(((user, request), why)) = self.remote_invitations.take_rejected(error) else { return };
-        let why = self.on_invitation_failed(now, &user, why, effects);
-        if let Some(reply) = request.error_reply(why) {
-            self.hosts.send(reply, effects);
-        }
     }
 
     /// An invited person has entered, and stays a member.

@@ -10,7 +10,7 @@ mod invitations;
 mod log;
 mod message_relay;
 mod moderation;
-mod remote_invitations;
+mod remote_relays;
 mod submitted;
 mod xep_0313_archive;
 
@@ -22,4 +22,4 @@ pub(super) use history::{HistoryRequest, RoomHistory};
 pub(super) use log::{LOAD_BATCH_SIZE, RoomLogState};
 pub(super) use message_relay::RelayedMessages;
 pub(super) use moderation::{FASTEN_NS, LEGACY_MODERATE_NS, PendingRetraction};
-pub(super) use remote_invitations::RemoteInvitations;
+pub(super) use remote_relays::RemoteRelays;
