@@ -2,7 +2,9 @@
 --
 --     options = { words = ["casino", "lottery"], per_domain = 100, requests = 20 }
 
-local words = regex(`(?i)\\b({table.concat(options.words, "|")})\\b`)
+-- An empty pattern would match everywhere. `\b\B` matches nowhere.
+local choices = if #options.words > 0 then table.concat(options.words, "|") else "\\b\\B"
+local words = regex(`(?i)\\b({choices})\\b`)
 
 -- The children that carry text beside `body`. Each can occur several times, for example in other languages.
 local text_elements = {

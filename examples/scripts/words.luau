@@ -2,7 +2,9 @@
 --
 --     options = { words = ["casino", "lottery"] }
 
-local words = regex(`(?i)\\b({table.concat(options.words, "|")})\\b`)
+-- An empty pattern would match everywhere. `\b\B` matches nowhere.
+local choices = if #options.words > 0 then table.concat(options.words, "|") else "\\b\\B"
+local words = regex(`(?i)\\b({choices})\\b`)
 local link = regex("(?i)https?://")
 
 function sent(message, it)

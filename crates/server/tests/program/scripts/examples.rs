@@ -35,6 +35,16 @@ fn words_are_masked_and_links_refused() {
 }
 
 #[test]
+fn empty_list_of_words_matches_nothing() {
+    let server = start();
+    install(&server, &example("words"), "options = { words = [] }");
+    assert!(!run(&server, "script try rule sent hello").unwrap().contains("***"));
+    install(&server, &example("spam"), "options = { words = [], per_domain = 2, requests = 0 }");
+    assert!(!run(&server, "script try rule received hello").unwrap().contains("drops"));
+    uninstall(&server);
+}
+
+#[test]
 fn word_is_masked_even_if_only_the_formatted_copy_has_it() {
     let server = start();
     install(&server, &example("words"), "options = { words = ['casino'] }");
