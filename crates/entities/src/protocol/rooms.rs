@@ -23,6 +23,8 @@ elements! { NS;
     /// In a stored message: the message before it.
     PreviousMessageId = "follows" { id: LogId }
     /// In a message that a room sends for somebody: the real address. The account applies its rules about senders to it.
+    /// From format level 4 on, also in a request to a device, and in a node's messages about a subscription that an
+    /// owner has given.
     MessageAuthor = "author" { jid: Jid }
     /// Beside a request for claims: the notification that a mentioned person gets if the scripts agree.
     PendingMention = "mention" { author: Option<Jid>, mentions: Option<Element> = ChildElements }

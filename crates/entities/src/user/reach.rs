@@ -11,7 +11,7 @@ use super::sessions::Resource;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
 use crate::pubsub::model::action_element;
-use stentor_engine::{Effects, InjectedBugs};
+use stentor_engine::{Effects, ForwardOutcome, InjectedBugs};
 use stentor_xmpp::{
     IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
 };
@@ -60,8 +60,7 @@ impl User {
             [Some(actor), named.as_ref()].into_iter().flatten().filter(|author| *author != from);
         let is_relayed = authors.clone().next().is_some();
         // A ban of the stanza's own sender is enforced where the stanza enters the host.
-        let is_excluded =
-            |author: &Jid| self.is_blocked(author) || self.hosts.is_banned(author.bare(), self.jid.domain());
+        let is_excluded = |author: &Jid| self.is_blocked_or_banned(author);
         let is_message = stanza.kind() == StanzaKind::Message && !stanza.is_error();
         let is_refused = self.is_blocked(from)
             || authors.any(is_excluded)
@@ -100,6 +99,43 @@ impl User {
         }
     }
 
+    fn is_blocked_or_banned(&self, person: &Jid) -> bool {
+        self.is_blocked(person) || self.hosts.is_banned(person.bare(), self.jid.domain())
+    }
+
+    /// Refuses a request to a device, such as a call, that a room passes on for a blocked or banned person. The room
+    /// applies the block lists itself.
+    pub(super) fn filter_relayed_request(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        _: &mut Effects,
+    ) -> FilterStep {
+        if received.author.is_some_and(|author| self.is_blocked_or_banned(author)) {
+            return FilterStep::Done(rejected(StanzaCondition::ServiceUnavailable));
+        }
+        FilterStep::Continue
+    }
+
+    /// Decides a node's message for a subscription that an owner has given to the account. The node ends the
+    /// subscription after `forbidden`, which no other refusal of its messages has.
+    pub(super) fn filter_given_subscription(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let is_service = |from: &Jid| self.hosts.is_pubsub_service(from.domain());
+        if received.author.is_none() || !received.stanza.from().is_some_and(is_service) {
+            return FilterStep::Continue;
+        }
+        match self.filter_by_actor(received, effects) {
+            step @ (FilterStep::Continue | FilterStep::Done(ForwardOutcome::Deferred)) => step,
+            FilterStep::Done(_) if received.is_reliable => {
+                FilterStep::Done(rejected(StanzaCondition::Forbidden))
+            }
+            FilterStep::Done(_) => FilterStep::CONSUMED,
+        }
+    }
+
     /// The person who acts. `None` for the account itself, the server, a room of this server in its own name, and a
     /// message to all occupants of a room.
     fn actor(&self, received: ReceivedStanza<'_>) -> Option<Jid> {
@@ -119,7 +155,7 @@ impl User {
         if self.hosts.serves(address.domain()) {
             return self.hosts.is_room_service(address.domain());
         }
-        self.resources.iter().any(|resource| resource.occupant_jid(address.bare()).is_some())
+        self.resources.iter().any(|resource| resource.is_in_remote_room(address.bare()))
     }
 
     /// The author for whom a room has sent a message. Another server's room can name anybody, so it is believed only
@@ -140,8 +176,8 @@ impl User {
         is_credible.then_some(author)
     }
 
-    /// Takes the author's real address out of a message that a room of this server sends for somebody, and runs the
-    /// filters on the rest.
+    /// Takes the author's real address out of a stanza that a room or a node of this server sends for somebody, and
+    /// runs the filters on the rest.
     pub(super) fn extract_author(
         &mut self,
         received: ReceivedStanza<'_>,

@@ -22,7 +22,7 @@ pub(crate) struct ReceivedStanza<'a> {
     pub stanza: &'a Stanza,
     /// True if the sender keeps the stanza in an outbox, and gets the outcome.
     pub is_reliable: bool,
-    /// The real address of the person for whom a room of this server has sent the stanza.
+    /// The real address of the person for whom a room or a node of this server has sent the stanza.
     pub author: Option<&'a Jid>,
 }
 
@@ -66,7 +66,7 @@ const ROOM_LOG: StanzaClasses = 8;
 /// Everything that sees a received stanza before its delivery, in order, each with the classes that it wants.
 const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     // These two come first, since they remove elements that no other step may store or deliver.
-    (MESSAGE, User::extract_author),
+    (MESSAGE | IQ, User::extract_author),
     (ANY, User::handle_occupant_signal),
     (ANY | ROOM_LOG, User::watch_remote_rooms),
     (MESSAGE, User::handle_domain_reachable),
@@ -78,6 +78,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (MESSAGE, User::handle_account_removal),
     (MESSAGE | ROOM_LOG, User::reject_without_account),
     (MESSAGE | ROOM_LOG, User::reject_non_contact),
+    (MESSAGE, User::filter_given_subscription),
     (MESSAGE, |user, received, effects| user.filter_incoming(FilterStage::Admitted, received, effects)),
     (MESSAGE, User::store_late_error),
     (MESSAGE, User::store_notification),
@@ -85,6 +86,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (ANY | ROOM_LOG, User::reject_if_closed),
     (PRESENCE, User::handle_presence_overflow),
     (MESSAGE | PRESENCE, User::filter_by_actor),
+    (IQ, User::filter_relayed_request),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::Last, received, effects)),
     (IQ, User::handle_list_ping),
 ];

@@ -132,7 +132,13 @@ impl ServiceNode {
             match state {
                 "subscribed" if before == Some("subscribed") => {}
                 "subscribed" if has_room && may_read => {
-                    self.resolve_subscription(request.now, &jid, true, effects)
+                    // A pending subscriber has asked for the subscription.
+                    if before.is_none()
+                        && let Some(owner) = request.stanza.from()
+                    {
+                        self.subscribers.record_giver(&self.hosts, &jid, owner);
+                    }
+                    self.resolve_subscription(request.now, &jid, true, effects);
                 }
                 "none" if before.is_some() => self.resolve_subscription(request.now, &jid, false, effects),
                 "none" => {}

@@ -134,14 +134,13 @@ impl ServiceNode {
             if !self.is_subscribed(&to.to_bare()) {
                 continue;
             }
+            let mut last = self.subscribers.with_giver(&to, stanza.clone());
             match self.relay_of(&to) {
                 Some(relay) if may_have_backlog => {
-                    let relayed =
-                        stanza.clone().with_to(relay.jid()).with(&RelayedLastItem { to }.to_element());
+                    let relayed = last.with_to(relay.jid()).with(&RelayedLastItem { to }.to_element());
                     effects.send(relay, EntityEvent::Relay(relayed));
                 }
                 _ => {
-                    let mut last = stanza.clone();
                     // The gap stays recorded, because nobody confirms a last item.
                     if self.node.config.is_durable()
                         && let Some(subscription) = self.subscribers.for_client(&to).next()

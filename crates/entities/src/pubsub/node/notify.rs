@@ -11,6 +11,7 @@ use crate::protocol::nodes::{
     self, NodeListingUpdate, NodeUserRights, NodeUserUpdates, RelayFanout, RelaySubscriberUpdates,
     ServiceShardTag,
 };
+use crate::protocol::rooms::MessageAuthor;
 use crate::pubsub::model::{AccessModel, PubSubError, address, event};
 use crate::pubsub::service::shards;
 use std::collections::BTreeMap;
@@ -97,7 +98,7 @@ impl ServiceNode {
             self.subscribers.direct().filter(|(_, subscription)| is_for_all || subscription.is_notified())
         {
             let Some(target) = subscription.key.clone() else { continue };
-            let stanza = stanza.clone().with_to(jid.clone());
+            let stanza = self.subscribers.with_giver(jid, stanza.clone().with_to(jid.clone()));
             if !is_durable {
                 effects.send(target, EntityEvent::Relay(stanza));
                 continue;
@@ -163,12 +164,28 @@ impl ServiceNode {
         while let Some((id, stanza, error)) = self.delivery.first_rejected() {
             // An undeliverable error says nothing about its recipient's subscription.
             let to = if stanza.is_error() { None } else { stanza.to().cloned() };
+            let names_giver = MessageAuthor::is_in(stanza);
             let error = error.clone();
             self.delivery.remove_rejected(id);
             effects.remove(id);
-            if let Some(to) = to {
+            let Some(to) = to else { continue };
+            if names_giver {
+                self.subscribers.forget_giver(&to);
+            }
+            if names_giver && error.condition == StanzaCondition::Forbidden {
+                // The owner who has given the subscription may not reach the account.
+                self.drop_subscription(now, &to, effects);
+            } else {
                 self.on_bounce(now, &to, &error, effects);
             }
+        }
+    }
+
+    /// Ends a subscription without a notice to the subscriber.
+    fn drop_subscription(&mut self, now: Now, jid: &Jid, effects: &mut Effects) {
+        if self.subscribers.remove(jid, effects).is_some() {
+            self.notify_owners(now, jid, "none", effects);
+            self.report_users(now, [jid.to_bare()], effects);
         }
     }
 
@@ -183,6 +200,9 @@ impl ServiceNode {
         {
             if let Some(updates) = RelaySubscriberUpdates::from_stanza(&stanza) {
                 self.subscribers.confirm_leaving(&updates);
+            }
+            if MessageAuthor::is_in(&stanza) {
+                self.subscribers.forget_giver(to);
             }
             self.subscribers.record_delivery(to, true);
             if is_local && stanza.has_child("body", ns::CLIENT) {
@@ -217,9 +237,7 @@ impl ServiceNode {
             return;
         }
         if !is_temporary && matches!(error.condition, StanzaCondition::Gone | StanzaCondition::ItemNotFound) {
-            self.subscribers.remove(to, effects);
-            self.notify_owners(now, to, "none", effects);
-            self.report_users(now, [to.to_bare()], effects);
+            self.drop_subscription(now, to, effects);
         } else if self.subscribers.record_delivery(to, false) {
             self.resolve_subscription(now, to, false, effects);
         }

@@ -255,6 +255,7 @@ impl ServiceNode {
             notice.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
         }
         self.report_users(now, [jid.to_bare()], effects);
+        let notice = self.subscribers.with_giver(jid, notice);
         self.send_reliably(now, jid, notice, effects);
         self.notify_owners(now, jid, state, effects);
         if is_allowed {

@@ -2,7 +2,9 @@
 //! [`relay_address`](super::relay) have a second one there.
 
 use super::SUBSCRIBERS;
+use crate::protocol::InternalElement;
 use crate::protocol::nodes::{RelaySubscriberUpdate, RelaySubscriberUpdates};
+use crate::protocol::rooms::MessageAuthor;
 use crate::pubsub::model::{PubSubError, address};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::{Hosts, stored};
@@ -129,6 +131,8 @@ pub(super) struct SubscriptionTable {
     changes: BTreeMap<u16, RelaySubscriberUpdates>,
     /// The addresses whose relays have not confirmed the end of their subscriptions yet.
     leaving: BTreeMap<Jid, LeavingSubscriber>,
+    /// The owners who have subscribed these addresses, until the accounts have accepted or refused the notices.
+    givers: BTreeMap<Jid, Jid>,
     can_have_relays: bool,
 }
 
@@ -165,6 +169,26 @@ impl SubscriptionTable {
             subscription.key = hosts.entity_or_host(&jid);
             self.direct.insert(jid, subscription);
         }
+    }
+
+    /// Notes that an owner subscribes this address. An account of this server decides whether the owner may reach it.
+    pub(super) fn record_giver(&mut self, hosts: &Hosts, jid: &Jid, giver: &Jid) {
+        if hosts.level >= FormatLevel::V4 && matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
+            self.givers.insert(jid.clone(), giver.clone());
+        }
+    }
+
+    /// Names the owner who has subscribed this address in a message to it, while the account has not decided.
+    pub(super) fn with_giver(&self, jid: &Jid, message: Stanza) -> Stanza {
+        match self.givers.get(jid) {
+            Some(giver) => message.with(&MessageAuthor { jid: giver.clone() }.to_element()),
+            None => message,
+        }
+    }
+
+    /// Notes that the account has decided about the subscription of this address.
+    pub(super) fn forget_giver(&mut self, jid: &Jid) {
+        self.givers.remove(jid);
     }
 
     /// Finds the entities that receive the notifications.

@@ -4,9 +4,10 @@
 
 use crate::lazy_box::ConstEmpty;
 use crate::limit;
+use crate::protocol::rooms::add_author;
 use crate::room::Room;
 use std::collections::VecDeque;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, FormatLevel};
 use stentor_xml::Element;
 use stentor_xmpp::{FullJid, IqType, Jid, Stanza, StanzaCondition, ns};
 
@@ -49,6 +50,13 @@ impl Room {
         let number = self.relayed_iqs.last;
         let mut relayed_iq = stanza.clone().with_from(requester).with_to(&target);
         relayed_iq.set_id(Some(&format!("{ID_PREFIX}{number}")));
+        // Below level 4, an account might deliver the real address to its client.
+        if self.hosts.level >= FormatLevel::V4
+            && !target.is_bare()
+            && let Some(author) = stanza.from()
+        {
+            add_author(&mut relayed_iq, author, &self.hosts);
+        }
         self.hosts.send(relayed_iq, effects);
         let mut request = Stanza::iq(stanza.iq_type(), stanza.id().unwrap_or_default());
         request.set_from(stanza.from().cloned());

@@ -18,6 +18,7 @@ use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::feature::ProtocolFeature;
 use crate::user::received::{FilterStep, ReceivedStanza};
+use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use leaving::PendingLeave;
 use occupants::RemoteOccupant;
@@ -52,6 +53,16 @@ const PING_RETRY_INTERVAL: u64 = 60_000;
 const RECONNECT_PING_DELAY: u64 = 10_000;
 /// The maximum number of rooms of one account that are checked.
 const REMOTE_OCCUPANTS_MAX: usize = 1_000;
+
+impl Resource {
+    /// True if the client has asked to join this room of another server, and has not left it. Plain directed presence
+    /// does not count, since its recipient may be a person.
+    pub(crate) fn is_in_remote_room(&self, room: &str) -> bool {
+        let mut addresses =
+            self.properties.iter().filter_map(|(name, _)| name.strip_prefix(ROOM_PROPERTY_PREFIX));
+        addresses.any(|address| address.split_once('/').is_some_and(|(bare, _)| bare == room))
+    }
+}
 
 impl User {
     /// A client sends directed presence. With it, it may enter a room of another server, or change its nickname

@@ -329,3 +329,21 @@ fn counter_of_the_host_works_in_rooms_and_needs_level_4() {
     writes(&mut scenario, BOB, ROOM, "groupchat", "two");
     scenario.assert_received(BOB, &["…<internal-server-error…"]);
 }
+
+#[test]
+fn groupchat_message_skips_the_hook_only_after_a_join() {
+    let join = format!("<x xmlns='{MUC}'/>");
+    let cases = [
+        ("den@far.example", "", false),
+        ("den@far.example/a", "", false),
+        ("den@far.example/a", join.as_str(), true),
+    ];
+    for (to, content, arrives) in cases {
+        let mut scenario = with_script(ScriptHook::Received, contacts_only);
+        scenario.sends(ALICE, &format!("<presence to='{to}'>{content}</presence>"));
+        scenario.arrives(&format!(
+            "<message from='den@far.example/b' to='{ALICE}' type='groupchat'><body>pills</body></message>"
+        ));
+        assert_eq!(scenario.take(ALICE).concat().contains("pills"), arrives, "{to} {content}");
+    }
+}

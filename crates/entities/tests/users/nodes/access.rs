@@ -201,3 +201,31 @@ fn affiliation_changes_follow_the_specification() {
         assert_eq!(change(&mut scenario, affiliation), is_taken, "{step}: {affiliation}");
     }
 }
+
+#[test]
+fn blocked_owner_cannot_subscribe_somebody() {
+    for (kind, blocker) in
+        [("headline", "francisco@b.example"), ("normal", "francisco@b.example"), ("normal", FRANCISCO)]
+    {
+        let mut scenario = with_node(&[("notification_type", kind), ("send_last_published_item", "on_sub")]);
+        let block = "<block xmlns='urn:xmpp:blocking'><item jid='hamlet@a.example'/></block>";
+        scenario.sends(FRANCISCO, &format!("<iq type='set' id='b'>{block}</iq>"));
+        publishes(&mut scenario, HAMLET, "a", "earlier");
+        scenario.clear();
+        for jid in [blocker, "horatio@a.example"] {
+            let change = format!("<subscription jid='{jid}' subscription='subscribed'/>");
+            set(
+                &mut scenario,
+                HAMLET,
+                "#owner",
+                &format!("<subscriptions node='{NODE}'>{change}</subscriptions>"),
+            );
+        }
+        publishes(&mut scenario, HAMLET, "b", "later");
+        scenario.assert_received(FRANCISCO, &[]);
+        let got = scenario.take(HORATIO).concat();
+        assert!(got.contains("earlier") && got.contains("later") && !got.contains("urn:stentor"), "{got}");
+        let list = get(&mut scenario, HAMLET, "#owner", &format!("<subscriptions node='{NODE}'/>")).concat();
+        assert!(list.contains("horatio") && !list.contains("francisco"), "{list}");
+    }
+}

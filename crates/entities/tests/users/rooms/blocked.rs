@@ -132,3 +132,15 @@ fn rejected_non_contact_cannot_invite_through_a_room() {
     scenario.sends(A, &invitation(&format!("to='{R}'"), "to='bob@b.example'"));
     scenario.assert_received(B, &["<message …come…"]);
 }
+
+#[test]
+fn blocked_person_cannot_call_through_a_room() {
+    let mut scenario = room(&[], &[(B, "bob"), (C, "carol")]);
+    blocks(&mut scenario, B, "alice@a.example");
+    for nick in ["bob", "carol"] {
+        let call = "<jingle xmlns='urn:xmpp:jingle:1' action='session-initiate' sid='ring'/>";
+        scenario.sends(A, &format!("<iq type='set' id='j' to='{R}/{nick}'>{call}</iq>"));
+    }
+    only_carol_gets(&mut scenario, "ring");
+    scenario.assert_received(A, &["<iq …/bob' type='error' id='j'>…<service-unavailable …"]);
+}

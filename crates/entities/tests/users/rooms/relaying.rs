@@ -283,9 +283,11 @@ fn sender_learns_that_another_server_has_refused_a_private_message() {
     scenario.reaches_if_asked("there.example");
     scenario.sends(A, &format!("<message type='chat' id='w' to='{R}/romeo'><body>psst</body></message>"));
     scenario.clear();
-    let error = "<error type='modify'><policy-violation xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
+    let error =
+        "<error type='modify'><policy-violation xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>";
     for (id, errors) in [("other", 0), ("w", 1), ("w", 0)] {
         scenario.arrives(&format!("<message type='error' id='{id}' {from} to='{R}/ann'>{error}</message>"));
-        scenario.assert_received(A, &["<message …/romeo' type='error' id='w'>…<policy-violation …"][..errors]);
+        scenario
+            .assert_received(A, &["<message …/romeo' type='error' id='w'>…<policy-violation …"][..errors]);
     }
 }
