@@ -39,6 +39,11 @@ const LENGTH_FILE: &str = "journal-length";
 /// The files cannot be read or replaced.
 pub(super) fn repair_journals(files: &Path) -> io::Result<bool> {
     let journals = journals(files)?;
+    let record = files.with_file_name(LENGTH_FILE);
+    // fjall starts again with the first journal's name, and the record does not describe that file.
+    if journals.is_empty() && record.exists() {
+        fs::remove_file(record)?;
+    }
     let mut is_used = false;
     for path in &journals {
         is_used |= repair_journal(files, path, Some(path) == journals.last())?;

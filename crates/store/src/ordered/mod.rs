@@ -299,6 +299,10 @@ impl<T: OrderedTable> StoreReader for OrderedBackend<T> {
     }
 
     fn on_close(&self) -> Result<(), StoreError> {
+        // A commit whose sync failed can be read, but may not be on disk. Its later absence is no damage.
+        if self.failure.get().is_some() {
+            return Ok(());
+        }
         self.table.on_close()
     }
 

@@ -150,6 +150,15 @@ fn damaged_end_of_a_closed_store_is_reported_once() {
 }
 
 #[test]
+fn new_journal_is_not_compared_with_a_deleted_one() {
+    let fixture = PowerLossFixture::after(3);
+    fixture.open().unwrap().reader().on_close().unwrap();
+    fs::remove_dir_all(fixture.directory.path().join("store/rows")).unwrap();
+    commit(&mut *fixture.open().unwrap(), 1);
+    assert_eq!(fixture.open().unwrap().reader().repair().unwrap().len(), 0);
+}
+
+#[test]
 fn store_opens_after_power_loss_during_first_start() {
     let unfinished: [(StorageEngine, &[(&str, &[u8])]); 3] = [
         (StorageEngine::Fjall, &[("0.jnl", b"")]),
