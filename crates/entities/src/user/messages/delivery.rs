@@ -159,9 +159,21 @@ impl User {
         }
     }
 
+    /// Records an entry that a session hands over as delivered. A stream that was resumed, or waits for that, also
+    /// names the entries of other clients. A silent client has only got messages to its full address.
+    pub(crate) fn restore_received(&mut self, index: usize, id: LogId) {
+        let addressed = self.inbox.waiting.get(&id).and_then(|waiting| waiting.addressed_resource.as_deref());
+        let is_its_own = self.resources.get(index).is_some_and(|resource| addressed == Some(resource.name()));
+        if is_its_own {
+            self.record_received(index, id);
+        } else {
+            self.mark_delivered(id);
+        }
+    }
+
     /// Records that a resource got an entry, and that no acknowledgement of it is outstanding. If the client is silent,
     /// its connection may be dead. Then the entry is kept until the client shows that it reads.
-    pub(crate) fn record_received(&mut self, index: usize, id: LogId) {
+    fn record_received(&mut self, index: usize, id: LogId) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         // A client that only listens must not fill its inbox.
         let is_unconfirmed =

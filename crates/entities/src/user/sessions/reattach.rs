@@ -313,7 +313,7 @@ impl User {
         self.resources.push(resource);
         self.restore_remote_occupants(now, true, effects);
         for entry in handover.delivered {
-            self.record_received(index, entry);
+            self.restore_received(index, entry);
         }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
     }

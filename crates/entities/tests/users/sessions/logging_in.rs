@@ -131,6 +131,26 @@ fn silent_connection_loses_no_message_when_its_account_moves() {
 }
 
 #[test]
+fn message_that_another_client_got_stays_delivered_when_the_account_moves() {
+    const LAPTOP: &str = "alice@a.example/laptop";
+    let mut scenario = Scenario::clustered(&[LAPTOP, BOB]);
+    scenario.connects(ALICE);
+    scenario.enables_sm(ALICE, true);
+    scenario.sends(ALICE, "<presence/>");
+    writes(&mut scenario, "alice@a.example", "m");
+    assert_eq!(got(&mut scenario, LAPTOP), ["m"]);
+    scenario.closes(LAPTOP);
+    scenario.loses_connection(ALICE);
+    scenario.resumes(ALICE, 0);
+    scenario.moves(ALICE);
+    scenario.attaches(ALICE);
+    scenario.gathered(ALICE);
+    scenario.connects(LAPTOP);
+    scenario.sends(LAPTOP, "<presence/>");
+    assert!(got(&mut scenario, LAPTOP).is_empty());
+}
+
+#[test]
 fn message_waits_until_the_client_sends_something() {
     let mut scenario = Scenario::online(&[BOB]);
     scenario.account("alice@a.example");
