@@ -160,11 +160,13 @@ impl User {
     }
 
     /// Records an entry that a session hands over as delivered. A stream that was resumed, or waits for that, also
-    /// names the entries of other clients. A silent client has only got messages to its full address.
+    /// names the entries of other clients. A silent client has only got messages to its full address, and carbon
+    /// copies if it asked for them in its login (XEP-0386).
     pub(crate) fn restore_received(&mut self, index: usize, id: LogId) {
         let addressed = self.inbox.waiting.get(&id).and_then(|waiting| waiting.addressed_resource.as_deref());
-        let is_its_own = self.resources.get(index).is_some_and(|resource| addressed == Some(resource.name()));
-        if is_its_own {
+        let may_be_unread =
+            |resource: &Resource| addressed == Some(resource.name()) || resource.wants_carbons();
+        if self.resources.get(index).is_some_and(may_be_unread) {
             self.record_received(index, id);
         } else {
             self.mark_delivered(id);

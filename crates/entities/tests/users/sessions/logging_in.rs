@@ -2,8 +2,10 @@
 
 use crate::scenario::key;
 use crate::{Scenario, error};
-use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
+use stentor_engine::{EntityCommand, EntityEvent, FromSession, MemberId, SessionKey};
 use stentor_entities::UserLimits;
+use stentor_entities::protocol::InternalElement;
+use stentor_entities::protocol::accounts::BeginSession;
 
 const ALICE: &str = "alice@a.example/x";
 const BOB: &str = "bob@b.example/x";
@@ -128,6 +130,27 @@ fn silent_connection_loses_no_message_when_its_account_moves() {
             assert_eq!(got(&mut scenario, ALICE), again, "{case}");
         }
     }
+}
+
+/// With Bind 2, a client gets carbon copies before it has sent anything. They include those of offline messages.
+#[test]
+fn carbon_copy_to_a_silent_connection_loses_no_message_when_its_account_moves() {
+    let mut scenario = Scenario::clustered(&[BOB]);
+    scenario.account("alice@a.example");
+    scenario.connects(ALICE);
+    let begin = BeginSession { resource: "x".into(), wants_carbons: true };
+    scenario.command("alice@a.example", EntityCommand::Request(begin.to_iq()));
+    writes(&mut scenario, "alice@a.example", "m");
+    scenario.advance_time(3);
+    assert_eq!(got(&mut scenario, ALICE), ["m"], "the copy");
+
+    scenario.moves(ALICE);
+    scenario.attaches(ALICE);
+    scenario.gathered(ALICE);
+    scenario.loses_connection(ALICE);
+    scenario.connects(ALICE);
+    scenario.sends(ALICE, "<presence/>");
+    assert_eq!(got(&mut scenario, ALICE), ["m"]);
 }
 
 #[test]
