@@ -285,6 +285,10 @@ impl SimClient {
     }
 
     fn act(&mut self, ready: &[(usize, u64, u64)], sim: &mut SimContext) {
+        if let Some(resource) = sim.abandoned_resources.as_mut().and_then(Vec::pop) {
+            self.compose(MessageType::Chat, resource.into(), Vec::new(), sim);
+            return;
+        }
         if self.uses_room() && sim.random.chance(200) {
             self.act_in_room(sim);
             return;
@@ -378,6 +382,18 @@ impl SimClient {
         if self.stream.as_ref().is_some_and(|stream| stream.id.is_none()) {
             self.abandon_stream(sim);
         }
+    }
+
+    /// Gives up a login whose resource is bound. The client neither reads nor sends on this connection, and its session
+    /// notices that only much later, as with BOSH.
+    fn abandon_login(&mut self, resource: FullJid, sim: &mut SimContext) {
+        let Some(abandoned_resources) = &mut sim.abandoned_resources else { return };
+        let Some((connection, _)) = self.connection.take() else { return };
+        abandoned_resources.push(resource);
+        sim.coverage.abandoned_logins += 1;
+        self.silent_until = sim.queue.now() + sim.random.between(1_000, 30_000);
+        let delay = sim.random.below(60_000);
+        sim.send_connection_event(self.process_id, delay, MemberEvent::Cut(connection));
     }
 
     /// The stream has ended, and the client will not learn how many of its stanzas were handled.

@@ -162,6 +162,8 @@ pub(crate) struct SimContext {
     pub scripts: Option<crate::scripts::ScriptWorkers>,
     /// Set if the store begins at a lower format level.
     pub upgrade: Option<crate::upgrade::RollingUpgrade>,
+    /// Set if clients abandon logins. It has the resources of those logins to which no message was sent yet.
+    pub abandoned_resources: Option<Vec<FullJid>>,
     /// Processes that serve clients.
     pub serving: Vec<ProcessId>,
     /// The process of every member that has ever joined.
@@ -199,6 +201,7 @@ impl SimContext {
             listeners: None,
             scripts: None,
             upgrade: None,
+            abandoned_resources: None,
             current_process: ProcessId { index: 0, incarnation: 0 },
             clock: ProcessClock { boot: 0, rate: 1_000, unix: START_TIME },
             may_release: true,

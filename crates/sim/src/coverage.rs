@@ -19,6 +19,8 @@ pub enum CoverageScope {
     Listeners,
     /// Runs with a script.
     Scripts,
+    /// Runs with abandoned logins.
+    Abandoned,
 }
 
 macro_rules! coverage {
@@ -123,6 +125,7 @@ coverage! {
     given_up: Several "members that gossip declared dead",
     returns: Several "members seen again after being suspected or declared dead",
     newer: Several "hints of a newer table",
+    abandoned_logins: Abandoned "logins abandoned after the bind",
     carbons: Devices "carbons received",
     notifications: Devices "notifications of a node received",
     relayed: Devices "notifications that relays forwarded",
@@ -161,6 +164,7 @@ impl Coverage {
                         | CoverageScope::Devices
                         | CoverageScope::Listeners
                         | CoverageScope::Scripts
+                        | CoverageScope::Abandoned
                 )
         };
         let missing = self

@@ -36,6 +36,8 @@ struct TrackedMessage {
     error_issued_at: Option<u64>,
     /// True if the message was sent to a stream without management, where delivery is unknown.
     is_handed_over: bool,
+    /// True if it must be kept while a client that has sent nothing since its bind is the only one that was sent it.
+    is_kept_for_silent_client: bool,
     /// True if it was the oldest in a full inbox, which may leave it to the archive.
     is_evictable: bool,
     /// True if the message was sent again by a client that could not know if it was handled.
@@ -54,6 +56,8 @@ struct TrackedMessage {
 #[derive(Debug)]
 pub(crate) struct MessageHistory {
     stores_messages: bool,
+    /// True if the guarantee is checked for messages to silent clients too.
+    checks_silent_clients: bool,
     messages: BTreeMap<SimMessageId, TrackedMessage>,
     /// Messages that were acknowledged, but not delivered yet.
     open: BTreeSet<SimMessageId>,
@@ -104,13 +108,14 @@ impl TrackedMessage {
 
     /// True if the message may have been sent to a stream without management. No delivery is guaranteed there, so a
     /// message is settled as soon as it is sent. Every stream begins without management, but only clients with early
-    /// presence accept messages to their bare JID at that time.
+    /// presence accept messages to their bare JID at that time. The others are silent until they enable it.
     fn may_be_handed_over(&self, connected: &BTreeMap<BareJid, bool>) -> bool {
         let (Some(from), Some(to)) = (&self.from, &self.to) else { return false };
         if self.is_rejected {
             return connected.contains_key(from);
         }
-        connected.get(&to.to_bare()).is_some_and(|is_unmanaged| *is_unmanaged || !to.is_bare())
+        let may_be_lost_at_login = !to.is_bare() && !self.is_kept_for_silent_client;
+        connected.get(&to.to_bare()).is_some_and(|is_unmanaged| *is_unmanaged || may_be_lost_at_login)
     }
 }
 
@@ -118,6 +123,7 @@ impl MessageHistory {
     pub(crate) fn new(stores_messages: bool, offline_messages_max: usize) -> Self {
         Self {
             stores_messages,
+            checks_silent_clients: false,
             messages: BTreeMap::new(),
             open: BTreeSet::new(),
             connected: BTreeMap::new(),
@@ -135,6 +141,11 @@ impl MessageHistory {
             violation: None,
             is_dirty: false,
         }
+    }
+
+    /// From now on, a message that was sent to a silent client does not count as delivered until a client reads it.
+    pub(crate) fn check_silent_clients(&mut self) {
+        self.checks_silent_clients = true;
     }
 
     /// Records a violated guarantee. Only the first one counts.
@@ -160,7 +171,8 @@ impl MessageHistory {
         awaited: Vec<(usize, u64)>,
         now: u64,
     ) {
-        let message = self.message(id);
+        let message = self.messages.entry(id).or_default();
+        message.is_kept_for_silent_client = self.checks_silent_clients;
         message.sent_at = now;
         message.stream = stream;
         message.from = Some(from);
@@ -232,8 +244,12 @@ impl MessageHistory {
 
     /// A message was sent to a stream without management.
     pub(crate) fn handed_over(&mut self, stanza: &[u8]) {
-        if let Some(id) = SimMessageId::find(stanza) {
-            self.message(id).is_handed_over = true;
+        let Some(id) = SimMessageId::find(stanza) else { return };
+        let message = self.messages.entry(id).or_default();
+        if message.is_kept_for_silent_client {
+            message.record_handed_over(&self.connected);
+        } else {
+            message.is_handed_over = true;
         }
     }
 

@@ -36,6 +36,8 @@ pub struct SimOptions {
     pub has_upgrade: bool,
     /// True if scripts reject, change, count and send messages, and call a web service.
     pub has_scripts: bool,
+    /// True if clients abandon some logins after the bind, and messages are sent to those resources.
+    pub has_abandoned_logins: bool,
     /// The bugs that a test injects.
     pub injected_bugs: InjectedBugs,
     /// True to print each event to standard error.
@@ -52,6 +54,7 @@ impl Default for SimOptions {
             has_listeners: false,
             has_upgrade: false,
             has_scripts: false,
+            has_abandoned_logins: false,
             injected_bugs: InjectedBugs::default(),
             traces: false,
         }
@@ -81,6 +84,7 @@ impl fmt::Display for SimFailure {
             (options.has_listeners, " --listeners"),
             (options.has_upgrade, " --upgrade"),
             (options.has_scripts, " --scripts"),
+            (options.has_abandoned_logins, " --abandoned"),
         ];
         let flags: String = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
         let again = format!("./scripts/sim --members {members} --seed {seed}{flags} --trace");
@@ -133,6 +137,11 @@ impl Simulation {
         sim.listeners = has_listeners.then(Default::default);
         sim.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
         sim.scripts = options.has_scripts.then(Default::default);
+        sim.abandoned_resources = options.has_abandoned_logins.then(Vec::new);
+        // An account keeps the messages of a silent client only up to half of its quota.
+        if options.has_abandoned_logins && sim.plan.has_room_in_inboxes() {
+            sim.history.check_silent_clients();
+        }
         sim.disk.inject_bugs(options.injected_bugs);
         sim.plan.link_limits.injected_bugs = options.injected_bugs;
         let length = sim.plan.length;

@@ -30,7 +30,14 @@ impl SimClient {
     fn handle_input(&mut self, connection: u64, input: FromServer, sim: &mut SimContext) {
         sim.trace(|| format!("client {} reads {input:?}", self.index));
         match input {
-            FromServer::Bound(jid) => self.on_bound(jid, sim),
+            FromServer::Bound(jid) => {
+                let may_abandon = sim.abandoned_resources.is_some() && !sim.is_ending;
+                if may_abandon && sim.random.chance(300) {
+                    self.abandon_login(jid, sim);
+                } else {
+                    self.on_bound(jid, sim);
+                }
+            }
             FromServer::BindRefused => self.drop_connection(sim),
             FromServer::Resumed(h) => {
                 sim.coverage.resumes += 1;
