@@ -40,6 +40,8 @@ impl InjectedBugs {
     pub const FORGET_SCRIPT_MESSAGES: Self = Self(1 << 17);
     /// A hook that calls a web service takes effect at once, and again when the response has arrived.
     pub const APPLY_WAITING_HOOKS: Self = Self(1 << 18);
+    /// An account's next owner counts what a silent client was sent as delivered.
+    pub const SETTLE_UNREAD_AFTER_A_MOVE: Self = Self(1 << 19);
 
     /// A room admits the people whom it has banned.
     pub const ADMIT_OUTCASTS: Self = Self(1 << 22);

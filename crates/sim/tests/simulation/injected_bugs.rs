@@ -74,6 +74,13 @@ fn forward_without_predecessor_is_caught() {
 }
 
 #[test]
+fn unread_message_settled_after_a_move_is_caught() {
+    let injected_bugs = InjectedBugs::SETTLE_UNREAD_AFTER_A_MOVE;
+    let options = SimOptions { members: 3, is_fault_free: true, injected_bugs, ..SimOptions::default() };
+    check_with(SimOptions { has_abandoned_logins: true, ..options }, "was acknowledged and is nowhere");
+}
+
+#[test]
 fn service_after_the_lease_is_caught() {
     check(3, InjectedBugs::SERVE_AFTER_THE_LEASE, "serves");
 }

@@ -17,8 +17,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::limits::{ENTITY_EVENTS_MAX, TAKEOVER_ATTACH_TIMEOUT};
 use stentor_engine::{
-    Effects, EntityEvent, ExpectedResource, FromSession, LogId, Now, OutboundCopy, SessionHandover,
-    SessionKey, TakeoverState, ToSession,
+    Effects, EntityEvent, ExpectedResource, FromSession, InjectedBugs, LogId, Now, OutboundCopy,
+    SessionHandover, SessionKey, TakeoverState, ToSession,
 };
 use stentor_xmpp::{Stanza, StanzaCounter, StreamCondition, StreamError, UnackedQueue, ns};
 
@@ -313,6 +313,9 @@ impl User {
         self.resources.push(resource);
         self.restore_remote_occupants(now, true, effects);
         for entry in handover.delivered {
+            if self.hosts.injected_bugs.is_enabled(InjectedBugs::SETTLE_UNREAD_AFTER_A_MOVE) {
+                self.mark_delivered(entry);
+            }
             self.restore_received(index, entry);
         }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
