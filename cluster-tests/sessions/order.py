@@ -8,6 +8,7 @@ that each client gets from each sender.
 import argparse
 import collections
 import dataclasses
+import itertools
 import sys
 import time
 from collections.abc import Iterator
@@ -23,6 +24,8 @@ from setups import running
 CONCURRENCY = 8
 # For messages that are still on their way when the last response has arrived. It only catches a loss.
 DEADLINE_SECONDS = 30
+# The steps with a message to an account that the sender's account does not keep until it is confirmed.
+UNSTORED_MESSAGES = {"headline", "typing", "unstored chat"}
 
 
 def play_sequentially(play: Play) -> None:
@@ -49,19 +52,39 @@ def leave_out_errors(page: Element, errors: int) -> None:
             page[:] = [count]
 
 
+def unstored_before_block(session: Session) -> set[str]:
+    """The ids of the unstored messages after which their sender blocks the recipient in the same turn."""
+    ids = set()
+    numbers = itertools.count(1)
+    for turn in session.turns:
+        for index, step in enumerate(turn):
+            number = next(numbers)
+            recipient = "BOB" if step.client.startswith("ANN") else "ANN"
+            blocks = (later.xml for later in turn[index:] if later.name in ("block", "block twice"))
+            if step.name in UNSTORED_MESSAGES and any(f"jid='{recipient}'" in block for block in blocks):
+                ids.add(f"step{number}")
+    return ids
+
+
 def record(play: Play, results: Tree) -> None:
     """Adds the responses and the messages that have arrived."""
     archived_errors: collections.Counter[str | None] = collections.Counter()
+    racy_ids = unstored_before_block(play.session)
     for client, stanza in play.take():
         if name_of(stanza) != "message" and stanza.get("type") not in ("result", "error"):
             continue
         page_entry = stanza.find("{urn:xmpp:mam:2}result")
         if (page := stanza.find("{urn:xmpp:mam:2}fin/{*}set")) is not None:
             leave_out_errors(page, archived_errors[stanza.get("id")])
+        if stanza.get("type") == "error":
+            error = next(stanza.iterfind("{urn:xmpp:carbons:2}received/{*}forwarded/{*}message"), stanza)
+            # The recipient's refusal is blocked like its other stanzas, if it arrives after the block (XEP-0191 3.3).
+            if error.get("id") in racy_ids and error.find("{*}error/{*}service-unavailable") is not None:
+                continue
+            # Whether an error is archived depends on the account's settings when it arrives.
+            error[:] = [child for child in error if child.tag != "{urn:xmpp:sid:0}stanza-id"]
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
-            # Whether an error is archived depends on the account's settings when it arrives.
-            tree.pop("{urn:xmpp:sid:0}stanza-id[*]", None)
             label = f"{stanza.get('id')}: response to {client}"
         elif page_entry is not None and page_entry.find(".//{*}error") is not None:
             # An error comes from the recipient, so later messages of the sender may be archived before it.
@@ -71,10 +94,11 @@ def record(play: Play, results: Tree) -> None:
             # A notification comes from the node, and may arrive after its recipient has changed its priority.
             continue
         elif page_entry is not None:
-            # A message through a room takes another path than its author's next direct one.
-            is_from_room = any(play.plain(message.get("from", "")).startswith("ROOM")
-                               for message in page_entry.iterfind("{*}forwarded/{*}message"))
-            label = f"{page_entry.get('queryid')}: archived message{' from the room' if is_from_room else ''}"
+            # A message from a room or a node takes another path than the next direct one of the client that caused it.
+            senders = (play.plain(message.get("from", "")).partition("/")[0]
+                       for message in page_entry.iterfind("{*}forwarded/{*}message"))
+            origin = next((f" from {sender}" for sender in senders if sender in ("ROOM", "NODES")), "")
+            label = f"{page_entry.get('queryid')}: archived message{origin}"
         else:
             label = f"message from {play.plain(stanza.get('from', '').partition('/')[0])} to {client}"
         add(results, label, tree)
