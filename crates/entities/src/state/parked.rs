@@ -1,13 +1,15 @@
 //! Parked stanzas wait, undecided and unconfirmed, while a listener makes an external request. Later stanzas of the
 //! same sender are queued behind them.
 //!
-//! A local room is not one sender. Its stanzas pass a parked private message, until one is from that message's author.
-//! That one is held, and so are the room's later stanzas, because the room's order must be kept too. So that a slow
-//! listener cannot silence the room, the hold ends after [`ROOM_HOLD_MAX`].
+//! A local room is not one sender. Its stanzas pass a parked private message or invitation, until one is from that
+//! message's author. That one is held, and so are the room's later stanzas, because the room's order must be kept too. So
+//! that a slow listener cannot silence the room, the hold ends after [`ROOM_HOLD_MAX`].
 
 use super::FilterVerdict;
 use crate::Hosts;
 use crate::lazy_box::{ConstEmpty, LazyBox};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::MessageAuthor;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
@@ -83,6 +85,15 @@ fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
     stanza.from().is_some_and(|from| hosts.is_room_service(from.domain()) && !is_private(from))
 }
 
+/// True if two stanzas of a room are from one occupant, or the room has sent the later one for the earlier one's author.
+fn has_same_author(earlier: &Stanza, later: &Stanza) -> bool {
+    if !later.from().is_some_and(Jid::is_bare) {
+        return earlier.from() == later.from();
+    }
+    let author_of = |stanza: &Stanza| MessageAuthor::from_stanza(stanza).map(|author| author.jid);
+    author_of(later).is_some_and(|author| author_of(earlier) == Some(author))
+}
+
 /// Declines a stanza as a full mailbox does. Accounts and rooms resend presence after that error.
 fn reject(event: EntityEvent, hosts: &Hosts, effects: &mut Effects) {
     match event {
@@ -103,12 +114,12 @@ impl ParkedQueue {
         last_id.is_some_and(|last_id| forward.name.id <= last_id)
     }
 
-    /// True if a stanza of a local room, from this address, has to wait here.
-    fn must_hold(&self, from: &Jid) -> bool {
-        let is_by_author = |event: &EntityEvent| stanza_of(event).and_then(Stanza::from) == Some(from);
+    /// True if a stanza of a local room has to wait here.
+    fn must_hold(&self, stanza: &Stanza) -> bool {
+        let is_by_author = |earlier: &Stanza| has_same_author(earlier, stanza);
         self.client.is_none()
-            && self.from.bare() == from.bare()
-            && (self.holds_room || !from.is_bare() && self.events.iter().any(is_by_author))
+            && stanza.from().is_some_and(|from| from.bare() == self.from.bare())
+            && (self.holds_room || self.events.iter().filter_map(stanza_of).any(is_by_author))
     }
 
     fn is_full(&self, hosts: &Hosts) -> bool {
@@ -240,8 +251,8 @@ impl ParkedStanzas {
         if !is_from_local_room(&event, hosts) {
             return Some(event);
         }
-        let from = stanza_of(&event).and_then(Stanza::from);
-        let queue = self.queues.iter_mut().find(|queue| from.is_some_and(|from| queue.must_hold(from)));
+        let stanza = stanza_of(&event);
+        let queue = self.queues.iter_mut().find(|queue| stanza.is_some_and(|stanza| queue.must_hold(stanza)));
         let Some(queue) = queue else { return Some(event) };
         queue.holds_room = true;
         queue.push(event);

@@ -196,6 +196,18 @@ fn groupchat_message_does_not_overtake_its_authors_private_message() {
 }
 
 #[test]
+fn notice_of_a_ban_does_not_overtake_its_authors_invitation() {
+    let mut scenario = with_script(ScriptHook::Received, calls_service);
+    invites_alice(&mut scenario, BOB);
+    let ban =
+        format!("<query xmlns='{MUC}#admin'><item jid='alice@a.example' affiliation='outcast'/></query>");
+    scenario.sends(BOB, &format!("<iq type='set' id='b' to='{ROOM}'>{ban}</iq>"));
+    scenario.assert_received(ALICE, &[]);
+    assert_eq!(scenario.service_responds(), 2);
+    scenario.assert_received(ALICE, &["…<invite…", "…affiliation='outcast'…"]);
+}
+
+#[test]
 fn slow_hook_holds_up_a_room_only_for_a_short_time() {
     let mut scenario = with_waiting_private_message();
     writes(&mut scenario, CAROL, ROOM, "groupchat", "one");
