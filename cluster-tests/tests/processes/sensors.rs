@@ -55,6 +55,8 @@ struct SensorContext {
     ca_cert: PathBuf,
     /// Makes the clients log in one after another, because the server would refuse so many at once.
     login_lock: Mutex<()>,
+    /// The number of subscribers that are still logging in or subscribing.
+    subscribing: AtomicU32,
     published: AtomicU32,
 }
 
@@ -218,6 +220,19 @@ impl SubscriberClient {
         if left == 0 { Ok(()) } else { Err(format!("{left} subscriptions have no answer")) }
     }
 
+    /// Subscribes, and keeps reading until all other subscribers have subscribed too. Their logins can take longer than
+    /// `limits.answer_seconds_max`, after which the server disconnects a client that has not responded to an `<r/>`.
+    fn subscribe_and_wait_for_others(&mut self, context: &SensorContext) -> Result {
+        let subscribed = self.subscribe(context);
+        context.subscribing.fetch_sub(1, Ordering::Relaxed);
+        subscribed?;
+        while context.subscribing.load(Ordering::Relaxed) > 0 {
+            let Some(stanza) = self.receive()? else { continue };
+            record_reading(&mut self.readings, &stanza);
+        }
+        Ok(())
+    }
+
     /// Reads until all readings have arrived. Then checks that the server sends nothing more.
     fn listen(&mut self, context: &SensorContext) -> Result {
         if self.client.is_none() {
@@ -280,6 +295,7 @@ fn readings_arrive_once_though_a_member_dies() -> Result {
         addresses: MEMBERS.iter().map(|name| cluster.client_address(name, TlsMode::Direct)).collect(),
         ca_cert: cluster.ca_file().to_owned(),
         login_lock: Mutex::new(()),
+        subscribing: AtomicU32::new(size.subscribers),
         published: AtomicU32::new(0),
     };
     let start = Instant::now();
@@ -297,7 +313,7 @@ fn readings_arrive_once_though_a_member_dies() -> Result {
             SubscriberClient { account, nodes, client: None, handled: 0, readings: BTreeMap::new() }
         })
         .collect();
-    all(&mut subscribers, |subscriber| subscriber.subscribe(&context))?;
+    all(&mut subscribers, |subscriber| subscriber.subscribe_and_wait_for_others(&context))?;
     println!("{} nodes have their subscribers: {:.1} s", size.nodes(), start.elapsed().as_secs_f64());
 
     let mut away = subscribers.split_off(subscribers.len() / 2);
