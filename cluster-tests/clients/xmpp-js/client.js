@@ -80,8 +80,9 @@ const commands = {
 const { version } = createRequire(import.meta.url)("@xmpp/client/package.json");
 // Its send() fails while there is no connection.
 emit("hello", { client: "@xmpp/client", version, cannot: ["send offline"] });
-// It may miss the only stream header that a login by one request has, and then fails whenever the connection is lost.
-xmpp.start().catch((error) => hasBegun || emit("error", { text: String(error) }));
+// It may miss the only stream header that a login by one request has. Then it reports a timeout, or fails whenever the
+// connection is lost, although the login goes on. The harness has its own timeout for the login.
+xmpp.start().catch((error) => hasBegun || error.name === "TimeoutError" || emit("error", { text: String(error) }));
 for await (const line of createInterface({ input: process.stdin })) {
   const command = JSON.parse(line);
   if (command.do === "quit") break;
