@@ -1,6 +1,6 @@
-//! Write sets that follow an offer.
+//! Write sets that follow an offer. MongoDB gets none, see [`stentor_store::StoreBackend::rejects_orphans`].
 
-use crate::databases::{Engines, test_each_engine};
+use crate::databases::{DatabaseKind, Engines};
 use crate::engines::*;
 use stentor_engine::{
     CommitError, CommitOffer, EntityKey, ForwardId, ForwardedStanza, LogId, OfferRole, StoreQuery,
@@ -45,4 +45,14 @@ fn followers_are_rejected_with_their_sender(engines: Engines) {
         assert_eq!(fixture.commit(vec![follower(&a, &user("nobody@x"), Vec::new())]), [], "{}", fixture.name);
     }
 }
-test_each_engine!(followers_are_rejected_with_their_sender);
+
+#[test]
+fn followers_are_rejected_on_embedded_engines() {
+    followers_are_rejected_with_their_sender(Engines::Embedded);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn followers_are_rejected_on_postgres() {
+    followers_are_rejected_with_their_sender(Engines::Database(DatabaseKind::Postgres));
+}
