@@ -53,9 +53,7 @@ impl Operation for Add {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server()
-            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
-            .detail(self.domain.clone())
+        certificate_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -182,9 +180,7 @@ impl Operation for Renew {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server()
-            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
-            .detail(self.domain.clone())
+        certificate_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -212,9 +208,7 @@ impl Operation for Remove {
     type Output = CertificateChangeReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server()
-            .with_audited_domain(AuditedDomain::HostOf(self.domain.clone()))
-            .detail(self.domain.clone())
+        certificate_target(&self.domain)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<CertificateChangeReport> {
@@ -224,4 +218,11 @@ impl Operation for Remove {
     fn format_output(&self, report: &CertificateChangeReport) -> Vec<String> {
         report.format_output("the certificate is removed")
     }
+}
+
+/// The target of a change to a certificate. It needs rights for the whole server, and is in the host's audit log.
+fn certificate_target(domain: &str) -> OperationTarget {
+    OperationTarget::server()
+        .with_audited_domain(AuditedDomain::HostOf(domain.to_owned()))
+        .detail(domain.to_owned())
 }
