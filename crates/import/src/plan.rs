@@ -27,7 +27,7 @@ pub struct OwnerImportPlan<'a> {
     pub credentials: Option<TransferCredentials>,
     /// True if the archive no longer has the last messages of the earlier run.
     pub has_lost_archive: bool,
-    /// The number of messages at the front of the source's offline queue that the earlier run already imported.
+    /// The length of the already imported prefix of the source's offline queue.
     pub imported_offline: usize,
     /// True if a group has a member that no earlier run has imported, or that was deleted here since.
     pub has_new_member: bool,

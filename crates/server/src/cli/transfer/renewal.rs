@@ -164,7 +164,8 @@ pub(super) struct IncrementalImport<'a> {
     kinds: BTreeSet<TransferRecordKind>,
     /// The server's offline messages that have not been seen as offline messages in the source yet. Maps alias to entry.
     waiting: BTreeMap<String, u64>,
-    /// How many of the source's next offline messages an earlier run imported. A client may have fetched them since.
+    /// The remaining length of the already imported prefix of the source's offline queue. Clients may have fetched
+    /// these messages since.
     fetchable: usize,
     /// The number of records in the batches so far.
     pieces: u64,
