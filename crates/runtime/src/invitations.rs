@@ -6,14 +6,14 @@ use stentor_entities::admin_tasks::{AdminCommand, InvitationPage, invitation_id,
 use stentor_xmpp::BareJid;
 
 impl RuntimeHandle {
-    /// True if an account exists and still has the token of an invitation in its name. `None` if it has not responded.
-    pub async fn has_invitation_token(&self, account: &BareJid, token: &str) -> Option<bool> {
+    /// True if an account exists and still has the token of the invitation with this id ([`invitation_id`]). `None` if
+    /// it has not responded.
+    pub async fn has_invitation(&self, account: &BareJid, id: &str) -> Option<bool> {
         let command = AdminCommand::Invitations { contact: None, after: None, limit: u32::MAX }.to_command();
         match self.request(EntityKey::User(account.clone()), command).await? {
             CommandReply::NotFound => Some(false),
             CommandReply::Response(response) if !response.is_error() => {
                 let page: InvitationPage = parse_response(&response)?;
-                let id = invitation_id(token);
                 Some(page.entries.iter().any(|invitation| invitation.id == id))
             }
             _ => None,

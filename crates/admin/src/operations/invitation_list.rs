@@ -128,13 +128,6 @@ async fn query_invitations(
     Ok(context.run_task(issuer, task).await?.unwrap_or_default())
 }
 
-/// True if an account has the token of the invitation with this id.
-pub(super) async fn has_token(context: &AdminContext, account: &BareJid, id: &str) -> OperationResult<bool> {
-    let task = AdminCommand::Invitations { contact: None, after: None, limit: u32::MAX };
-    let page = query_invitations(context, &EntityKey::User(account.clone()), task).await?;
-    Ok(page.entries.iter().any(|invited| invited.id == id))
-}
-
 impl PerHostList for List {
     type Entry = InvitationEntry;
 
@@ -168,7 +161,7 @@ impl PerHostList for List {
                 && let Some(contact) = invited.contact.as_deref()
                 && let Ok(contact) = BareJid::parse(contact)
                 && contact.domain() != host.jid().domain()
-                && matches!(has_token(context, &contact, &invited.id).await, Ok(false))
+                && context.administration.has_invitation(&contact, &invited.id).await == Some(false)
             {
                 continue;
             }

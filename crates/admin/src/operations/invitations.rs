@@ -11,7 +11,6 @@ use stentor_entities::protocol::invitations::{CreateInvitation, RedeemInvitation
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
-use super::invitation_list::has_token;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
@@ -129,7 +128,11 @@ impl Operation for Invite {
             context.send_iq(EntityKey::User(contact.0.clone()), IqType::Set, &expect).await?;
             // An account at its limit has not stored the token, and another host would refuse the link.
             let is_for_other_host = is_open && contact.domain() != host.domain();
-            if is_for_other_host && !has_token(context, &contact.0, &invitation_id(&token)).await? {
+            let id = invitation_id(&token);
+            let no_response = || ControlError::internal(format!("{contact} does not respond"));
+            if is_for_other_host
+                && !context.administration.has_invitation(&contact.0, &id).await.ok_or_else(no_response)?
+            {
                 context.send_request(&host, RedeemInvitation { token }).await?;
                 return Err(ControlError::refused(format!(
                     "{contact} has too many open invitations to invite somebody to {host}; delete some of \

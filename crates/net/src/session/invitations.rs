@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_runtime::RuntimeHandle;
+use stentor_runtime::{RuntimeHandle, invitation_id};
 use stentor_runtime::protocol::invitations::{
     self, GetInvitation, InvitationDetails, RedeemInvitation, ReleaseInvitation,
 };
@@ -186,7 +186,7 @@ async fn check_not_revoked(
     if contact.domain() == host.domain() {
         return Ok(());
     }
-    match runtime_handle.has_invitation_token(contact, token).await {
+    match runtime_handle.has_invitation(contact, &invitation_id(token)).await {
         Some(true) => Ok(()),
         Some(false) => Err(StanzaCondition::ItemNotFound),
         None => Err(StanzaCondition::InternalServerError),
