@@ -1,6 +1,7 @@
 //! The session's side of an attachment to its user. It numbers stanzas and keeps copies, so that either side can be
 //! lost and replaced.
 
+use crate::handover::is_client_silent;
 use crate::limits::{DELIVERED_IDS_MAX, INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use crate::{
     FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, RoomCursors, SessionHandover,
@@ -214,7 +215,7 @@ impl Attachment {
 
     /// True if the client has sent no stanza since it was bound, and its stream is not managed.
     pub fn is_silent(&self) -> bool {
-        self.received == 0 && self.managed.is_none()
+        is_client_silent(self.received, self.is_managed())
     }
 
     /// The id under which the stream can be resumed.

@@ -113,6 +113,19 @@ pub struct SessionHandover {
     pub delivered: Vec<LogId>,
 }
 
+impl SessionHandover {
+    /// True if the client was silent when its session made the handover, as in [`crate::Attachment::is_silent`].
+    pub fn is_silent(&self) -> bool {
+        let received = self.confirmed.saturating_add(self.unconfirmed.len() as u64);
+        is_client_silent(received, self.snapshot.management.is_some())
+    }
+}
+
+/// True if a client has sent no stanza since it was bound, and its stream is not managed.
+pub(crate) fn is_client_silent(received: u64, is_managed: bool) -> bool {
+    received == 0 && !is_managed
+}
+
 /// An inbound stanza that its user has not confirmed.
 #[derive(Clone, Debug)]
 pub enum UnconfirmedStanza {

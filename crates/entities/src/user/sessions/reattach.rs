@@ -273,14 +273,12 @@ impl User {
         self.ended.retain(|ended| *ended != handover.jid);
         self.last_attachment = self.last_attachment.max(handover.attachment);
         let attachment = self.next_attachment();
-        let is_silent = is_client_silent(&handover);
+        let has_sent = !handover.is_silent();
+        let is_silent = !has_sent || awaits_first_ack(&handover);
         let mut resource = Resource::new(handover.jid, Some(session), attachment, now.unix);
         resource.original_attachment = handover.attachment;
         resource.is_silent = is_silent;
         resource.peer = handover.peer;
-        let has_sent = handover.snapshot.management.is_some()
-            || handover.confirmed > 0
-            || !handover.unconfirmed.is_empty();
         match has_sent {
             true => resource.delivery_mode = DeliveryMode::CatchingUp(None),
             false => resource.begin_silent(effects),
@@ -395,13 +393,11 @@ impl User {
     }
 }
 
-/// True if the client has not shown that it reads: it has sent no stanza without stream management, and has
-/// acknowledged none with it. Its session still names all entries that it wrote without stream management as delivered.
-fn is_client_silent(handover: &SessionHandover) -> bool {
-    match &handover.snapshot.management {
-        Some(managed) => managed.unmanaged == 0 && handover.acknowledged == StanzaCounter::default(),
-        None => handover.confirmed == 0 && handover.unconfirmed.is_empty(),
-    }
+/// True if a silent client has enabled stream management, and has acknowledged no stanza since. So it has still not
+/// shown that it reads. Its session names all entries that it wrote without stream management as delivered.
+fn awaits_first_ack(handover: &SessionHandover) -> bool {
+    let Some(managed) = &handover.snapshot.management else { return false };
+    managed.unmanaged == 0 && handover.acknowledged == StanzaCounter::default()
 }
 
 /// True if this event shows that the session will not attach.
