@@ -10,11 +10,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_runtime::{RuntimeHandle, invitation_id};
 use stentor_runtime::protocol::invitations::{
     self, GetInvitation, InvitationDetails, RedeemInvitation, ReleaseInvitation,
 };
 use stentor_runtime::protocol::{InternalRequest, IqPayload};
+use stentor_runtime::{RuntimeHandle, invitation_id};
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The invitation for an account that is being created. Without one, only names that are reserved by an invitation

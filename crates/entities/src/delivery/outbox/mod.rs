@@ -4,8 +4,10 @@ mod events;
 mod held;
 mod inspect;
 mod limits;
+mod urgency;
 
 pub(crate) use held::HeldForward;
+pub(crate) use urgency::SettleUrgency;
 
 use super::dedup::{exchange_key, rejection_key};
 use super::entry::{EntryDirection, LogEntry};
@@ -17,7 +19,7 @@ use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza,
     InjectedBugs, LogId, Now, StreamId,
 };
-use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
+use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
 /// The token of the timer that retransmits forwards. The entity hands it to [`ReliableDelivery::on_retry_timer`].
 pub(crate) const RETRY_TIMER: u64 = 0;
@@ -124,39 +126,6 @@ impl OutboxEntry {
             is_retry: false,
             dropped_events: 0,
             rejection: None,
-        }
-    }
-}
-
-/// How soon a confirmed entry must be settled in the log, from the least urgent to the most. Until it is settled, a
-/// crash makes the entity send its stanza again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SettleUrgency {
-    /// At any time, because the recipient recognises a duplicate.
-    #[default]
-    Lazy,
-    /// Before the account joins a room. That can be a new room at the address of the recipient, which would accept a
-    /// duplicate.
-    BeforeRoomJoin,
-    /// At once, because the recipient might not recognise a duplicate. Another server never does. An address without an
-    /// account accepts presence, errors and headlines without a record, so a duplicate could reach an account that is
-    /// created there later. The same holds for a node that does not exist.
-    Immediate,
-}
-
-impl SettleUrgency {
-    /// The urgency for a stanza that this recipient has accepted.
-    fn of(target: &EntityKey, stanza: &Stanza) -> Self {
-        match target {
-            EntityKey::Domain(_) | EntityKey::Node(_) => Self::Immediate,
-            EntityKey::User(_)
-                if stanza.kind() != StanzaKind::Message
-                    || matches!(stanza.message_type(), MessageType::Error | MessageType::Headline) =>
-            {
-                Self::Immediate
-            }
-            EntityKey::Room(_) => Self::BeforeRoomJoin,
-            _ => Self::Lazy,
         }
     }
 }
@@ -564,7 +533,7 @@ impl ReliableDelivery {
 mod tests {
     use super::*;
     use stentor_engine::OutgoingEffect;
-    use stentor_xmpp::BareJid;
+    use stentor_xmpp::{BareJid, MessageType};
 
     #[test]
     fn gap_reported_right_after_a_retry_is_retried_soon() {
