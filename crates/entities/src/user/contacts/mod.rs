@@ -17,7 +17,7 @@ pub(crate) use online::OnlineRecords;
 pub(crate) use presence_resync::{
     PendingPresenceResync, RECENT_HANDOVER_WINDOW, RecentUnavailable, without_directed_marker,
 };
-pub(crate) use rfc_6121_presence::bare_presence;
+pub(crate) use rfc_6121_presence::{DIRECTED_MAX, bare_presence};
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
 pub(crate) use rfc_6121_subscription::{SubscriptionState, SubscriptionType};
 pub(crate) use roster::{Roster, RosterItem};

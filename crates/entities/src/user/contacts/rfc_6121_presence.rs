@@ -13,7 +13,7 @@ use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError};
 
 /// The maximum number of recipients of one resource's directed presence. All must be notified when it ends.
-const DIRECTED_MAX: usize = 1_000;
+pub(crate) const DIRECTED_MAX: usize = 1_000;
 
 impl User {
     /// A resource becomes available, or changes its presence (4.2, 4.4).

@@ -4,6 +4,7 @@
 //! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
 //! their occupants themselves.
 
+mod late_joins;
 mod leaving;
 mod occupants;
 mod reflections;
@@ -97,7 +98,13 @@ impl User {
             }
         };
         resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{address}"), Some(&password));
-        if self.rooms.remote_occupants.add(now, &resource.jid, &address, false) {
+        let client = resource.jid.clone();
+        self.monitor_occupant(now, &client, &address, effects);
+    }
+
+    /// Starts to check a client in a room, or notifies the account that it has too many.
+    fn monitor_occupant(&mut self, now: Now, client: &FullJid, address: &FullJid, effects: &mut Effects) {
+        if self.rooms.remote_occupants.add(now, client, address, false) {
             self.schedule_self_pings(now, effects);
         } else {
             let text = format!(
@@ -132,10 +139,13 @@ impl User {
         at: Option<&Jid>,
         effects: &mut Effects,
     ) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        if !self.rooms.remote_occupants.pending_leaves.is_empty() {
+            self.rooms.remote_occupants.cancel_late_joins(&resource.jid, at);
+        }
         if self.rooms.remote_occupants.is_empty() {
             return;
         }
-        let Some(resource) = self.resources.get_mut(index) else { return };
         let is_left = |occupant: &RemoteOccupant| {
             occupant.client == resource.jid
                 && at.is_none_or(|left| left.as_str() == occupant.address.as_str())
@@ -181,6 +191,7 @@ impl User {
     ) -> FilterStep {
         let ReceivedStanza { now, stanza, .. } = received;
         self.on_reflection(now, stanza, effects);
+        self.on_late_join(now, stanza, effects);
         self.on_leave_presence(stanza);
         let Some(from) = stanza.from() else { return FilterStep::Continue };
         // This notice can also arrive after the last client has left its remote rooms.
@@ -265,7 +276,7 @@ impl User {
                 self.deliver_to_addressed(stanza.clone(), effects);
                 return true;
             }
-            PresenceType::Unavailable => self.leave_remote_at(now, occupant_index, effects),
+            PresenceType::Unavailable => self.on_ended_by_room(now, occupant_index, effects),
             PresenceType::Error if occupant.is_joined && is_unreachable(stanza) => {
                 // The client is not notified of an outage, since the server brings it back into the room.
                 occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
@@ -275,7 +286,7 @@ impl User {
             PresenceType::Error => {
                 let client = occupant.client.clone();
                 let address = occupant.address.clone();
-                self.leave_remote_at(now, occupant_index, effects);
+                self.on_ended_by_room(now, occupant_index, effects);
                 if is_ours(stanza) {
                     // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
                     self.notify_occupant_left(&client, &address, &[110, 333], effects);

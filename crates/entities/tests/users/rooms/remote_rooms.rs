@@ -384,3 +384,105 @@ fn inherited_leave_does_not_end_next_occupant_session() {
     let sent = scenario.sent_to_remote();
     assert!(sent.len() == 2 && sent.iter().all(|sent| sent.contains("protocol/muc'/>")), "{sent:#?}");
 }
+
+/// Alice has asked to join, and has no response yet. If `has_left`, she has joined and left just before.
+fn joining(has_left: bool) -> Scenario {
+    let join =
+        format!("<presence to='{OCCUPANT_JID}'><x xmlns='http://jabber.org/protocol/muc'/></presence>");
+    let mut scenario = Scenario::federated(&[A]);
+    scenario.sends(A, &join);
+    scenario.reaches(THERE);
+    if has_left {
+        scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
+        scenario.sends(A, &join);
+    }
+    scenario.sent_to_remote();
+    scenario
+}
+
+/// The room ends Alice's occupant session. `status` has the elements that give a reason.
+fn receives_end(scenario: &mut Scenario, status: &str) {
+    let x = format!("<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/>{status}</x>");
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}' type='unavailable'>{x}</presence>"));
+    scenario.assert_received(A, &["<presence …type='unavailable'…"]);
+}
+
+#[track_caller]
+fn assert_leave_is_sent(scenario: &mut Scenario) {
+    let sent = scenario.sent_to_remote().concat();
+    assert!(sent.contains(&format!("to='{OCCUPANT_JID}'")) && sent.contains("type='unavailable'"), "{sent}");
+}
+
+#[test]
+fn join_response_after_an_outdated_end_leaves_no_ghost() {
+    for (has_left, status) in [(false, ""), (true, "<status code='333'/>")] {
+        let mut scenario = joining(has_left);
+        receives_self_presence(&mut scenario);
+        receives_end(&mut scenario, status);
+        receives_self_presence(&mut scenario);
+        scenario.advance_time(120);
+        assert_eq!(scenario.sent_to_remote(), [""; 0]);
+        scenario.closes(A);
+        assert_leave_is_sent(&mut scenario);
+    }
+}
+
+#[test]
+fn join_response_after_an_outdated_error_leaves_no_ghost() {
+    let mut scenario = joining(false);
+    let timeout = error("remote-server-timeout");
+    scenario.arrives(&format!("<presence type='error' from='{OCCUPANT_JID}' to='{A}'>{timeout}</presence>"));
+    scenario.assert_received(A, &["<presence …type='error'…"]);
+    receives_self_presence(&mut scenario);
+    scenario.closes(A);
+    assert_leave_is_sent(&mut scenario);
+}
+
+#[test]
+fn restored_occupant_rejoins_with_its_password() {
+    let (mut scenario, link) = entered();
+    receives_end(&mut scenario, "");
+    receives_self_presence(&mut scenario);
+    let id = breaks(&mut scenario, link);
+    let response = error("not-acceptable");
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
+    assert!(scenario.sent_to_remote().concat().contains("<password>open<"));
+}
+
+#[test]
+fn client_that_leaves_before_a_late_join_response_is_taken_out() {
+    let cases: [fn(&mut Scenario); 3] = [
+        |scenario| scenario.closes(A),
+        |scenario| {
+            scenario.sends(A, "<presence type='unavailable'/>");
+        },
+        |scenario| {
+            scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
+        },
+    ];
+    for leave in cases {
+        let (mut scenario, _) = entered();
+        receives_end(&mut scenario, "");
+        leave(&mut scenario);
+        scenario.sent_to_remote();
+        let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
+        scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'>{x}</presence>"));
+        scenario.advance_time(10);
+        assert_leave_is_sent(&mut scenario);
+    }
+}
+
+#[test]
+fn kicked_client_stays_out() {
+    let (mut scenario, _) = entered();
+    receives_end(&mut scenario, "<status code='307'/>");
+    // Somebody else has the nickname, and an address that the client has never joined claims to be its own.
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'/>"));
+    let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
+    scenario.arrives(&format!("<presence from='trap@{THERE}/ann' to='{A}'>{x}</presence>"));
+    scenario.advance_time(120);
+    // This is too late for a join response.
+    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'>{x}</presence>"));
+    scenario.closes(A);
+    assert_eq!(scenario.sent_to_remote(), [""; 0]);
+}

@@ -39,6 +39,9 @@ pub(super) struct PendingLeave {
     checks: usize,
     /// True if the room's last response says that the client is out.
     is_confirmed: bool,
+    /// The password of an occupant session that the room has ended, and that a [late join response](super::late_joins)
+    /// restores. `None` if the client has left.
+    late_join_password: Option<String>,
 }
 
 impl PendingLeave {
@@ -63,7 +66,14 @@ impl RemoteOccupants {
         self.pending_leaves.retain(|leave| !leave.matches(client.as_str(), address.as_str()));
         if self.pending_leaves.len() < REMOTE_OCCUPANTS_MAX {
             let at = now.map(|now| now.monotonic);
-            self.pending_leaves.push(PendingLeave { client, address, at, checks: 0, is_confirmed: false });
+            self.pending_leaves.push(PendingLeave {
+                client,
+                address,
+                at,
+                checks: 0,
+                is_confirmed: false,
+                late_join_password: None,
+            });
         }
     }
 
@@ -80,10 +90,35 @@ impl RemoteOccupants {
         }
     }
 
-    /// Ends the checks of a leave. The room itself has ended this occupant session, so there is nothing to resend.
+    /// Ends the checks of a leave for which there is nothing to resend.
     pub(super) fn end_checks(&mut self, client: &str, address: &str) {
         for leave in self.pending_leaves.iter_mut().filter(|leave| leave.matches(client, address)) {
             leave.checks = CHECK_DELAYS.len();
+        }
+    }
+
+    /// Marks a leave that has just begun as the room's doing. A join response can undo it until its checks are done.
+    pub(super) fn allow_late_join(&mut self, client: &str, address: &str, password: String) {
+        if let Some(leave) = self.pending_leaves.iter_mut().find(|leave| leave.matches(client, address)) {
+            leave.checks = 0;
+            leave.is_confirmed = true;
+            leave.late_join_password = Some(password);
+        }
+    }
+
+    /// Takes the password of a leave that a join response can still undo.
+    pub(super) fn take_late_join(&mut self, client: &str, address: &str) -> Option<String> {
+        let leave = self.pending_leaves.iter_mut().find(|leave| leave.matches(client, address))?;
+        let password = leave.late_join_password.take()?;
+        leave.has_checks().then_some(password)
+    }
+
+    /// The client itself leaves this address, or all rooms. A join response does not bring it back any more.
+    pub(super) fn cancel_late_joins(&mut self, client: &FullJid, at: Option<&Jid>) {
+        for leave in self.pending_leaves.iter_mut().filter(|leave| leave.client == *client) {
+            if at.is_none_or(|left| left.as_str() == leave.address.as_str()) {
+                leave.late_join_password = None;
+            }
         }
     }
 }
@@ -163,7 +198,8 @@ impl User {
             let is_confirmed = stanza.presence_type() != PresenceType::Available;
             let pending_leaves = self.rooms.remote_occupants.pending_leaves.iter_mut();
             for leave in pending_leaves.filter(|leave| leave.matches(client.as_str(), address.as_str())) {
-                leave.is_confirmed = is_confirmed;
+                // While a late join is allowed, an available presence that gets here is somebody else's.
+                leave.is_confirmed = is_confirmed || leave.late_join_password.is_some();
             }
         }
     }
@@ -183,7 +219,9 @@ impl User {
         }
         let Some(occupant) = occupants.get_mut(occupant_index) else { return };
         let has_left = |leave: &PendingLeave| {
-            leave.has_checks() && leave.matches(occupant.client.as_str(), occupant.address.as_str())
+            leave.has_checks()
+                && leave.late_join_password.is_none()
+                && leave.matches(occupant.client.as_str(), occupant.address.as_str())
         };
         let resource = self
             .resources
