@@ -78,7 +78,8 @@ def main() -> None:
     assert entries("client.list.page", jid=NURSE) == []
 
     # A room's notices cause events too, so a kind can come more than once.
-    while len({type(event) for event in EVENTS}) < len(KINDS):
+    # Several kinds share a generated class, so the class does not identify the kind.
+    while {event.type_.value for event in EVENTS} != set(KINDS):
         count = len(EVENTS)
         receiver.handle_request()
         assert len(EVENTS) > count, f"an event is missing, or does not fit the description: {EVENTS}"
