@@ -2,13 +2,14 @@
 //! are three exceptions (decision 0014):
 //!
 //! - Live members cannot reach each other for longer than a slot's owner waits for sessions.
-//! - A link that is down has no room for a message to a session whose stream cannot be resumed.
+//! - A link has no room for a message to a session whose stream cannot be resumed, and the session is not told:
+//!   the link is down, or the sending member is removed first.
 //! - A user entity is lost that alone knew of a stream which waits to be resumed.
 
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use stentor_engine::SessionKey;
+use stentor_engine::{MemberId, SessionKey};
 
 /// The time during which a client is available. It ends when the client sends unavailable presence, or when its stream
 /// is abandoned.
@@ -54,8 +55,10 @@ pub(crate) struct PresenceChecker {
     current: BTreeMap<usize, ActivePresence>,
     /// Pairs of accounts of which one has cancelled a subscription to the other.
     unsubscribed: BTreeSet<(u64, u64)>,
-    /// The sessions that were aborted because a link was down and full.
+    /// The sessions that were aborted because a link was full, and that may never be told.
     aborted_sessions: BTreeSet<SessionKey>,
+    /// The sessions that were aborted because a link was full while it was up, by the member that aborted them.
+    queued_aborts: BTreeMap<MemberId, Vec<SessionKey>>,
 }
 
 impl PresenceChecker {
@@ -94,6 +97,19 @@ impl PresenceChecker {
     /// the message that ends the session may never arrive.
     pub(crate) fn on_session_aborted(&mut self, session: SessionKey) {
         self.aborted_sessions.insert(session);
+    }
+
+    /// A message to this session has found no room on a link that is up. Its user entity gives the session up, and
+    /// the message that ends the session waits in the sender's queue, for example until a paused member continues.
+    pub(crate) fn on_abort_queued(&mut self, sender: MemberId, session: SessionKey) {
+        self.queued_aborts.entry(sender).or_default().push(session);
+    }
+
+    /// A member was removed from the cluster. The messages that it had not delivered are lost.
+    pub(crate) fn on_member_removed(&mut self, member: MemberId) {
+        if let Some(sessions) = self.queued_aborts.remove(&member) {
+            self.aborted_sessions.extend(sessions);
+        }
     }
 
     /// A client's session has attached to the next user entity. If the session was aborted and its stream cannot be

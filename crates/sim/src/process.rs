@@ -238,10 +238,12 @@ impl SimProcess {
                 Ok(items) | Err(items) => items,
             };
             for item in items {
-                if let ToMember::Session { owner: Some(_), session, .. } = &item
-                    && !self.links.is_up(to)
-                {
-                    sim.presence.on_session_aborted(*session);
+                if let ToMember::Session { owner: Some(_), session, .. } = &item {
+                    if !self.links.is_up(to) {
+                        sim.presence.on_session_aborted(*session);
+                    } else if let Some(sender) = self.id {
+                        sim.presence.on_abort_queued(sender, *session);
+                    }
                 }
                 unsent.push((from, item));
             }
@@ -291,6 +293,7 @@ impl SimProcess {
                 CoordinatorAction::Connect(member, info) => self.links.add(now, member, &info, sim),
                 CoordinatorAction::Install(table) => self.install(now, table, sim),
                 CoordinatorAction::MemberRemoved(member) => {
+                    sim.presence.on_member_removed(member);
                     let lost = self.links.remove(member, sim);
                     self.reroute(member, lost, sim);
                     let barrier = ArbiterBarrier::new(usize::from(sim.plan.arbiters));

@@ -95,6 +95,25 @@ fn aborted_session_may_be_reported_offline_only_if_it_cannot_resume() {
 }
 
 #[test]
+fn session_aborted_over_a_live_link_may_be_reported_offline_only_if_the_sender_is_removed() {
+    let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+    let sender = MemberId(2);
+    let is_allowed = |removed: MemberId, is_resumable: bool| {
+        let mut presence = PresenceChecker::default();
+        let mut coverage = Coverage::default();
+        let period = presence.on_available(SENDER, 0);
+        presence.on_abort_queued(sender, session);
+        presence.on_unavailable_seen(7, (RECEIVER, 1), period, &mut coverage);
+        presence.on_member_removed(removed);
+        presence.on_attached(SENDER, session, is_resumable);
+        presence.check_final().is_none()
+    };
+    assert!(is_allowed(sender, false));
+    assert!(!is_allowed(sender, true), "its stream has to wait for resumption");
+    assert!(!is_allowed(MemberId(3), false), "a sender that is alive has to end the session");
+}
+
+#[test]
 fn only_the_oldest_archived_messages_of_a_full_inbox_may_be_evicted() {
     let owner = EntityKey::User(account(1));
     let evicted = |limit, count| {

@@ -33,6 +33,13 @@ fn guarantees_hold_despite_member_faults() {
     check(seed_count(40, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
 }
 
+/// In this seed, the link to a paused member fills up. The sender aborts a session that cannot be resumed, and dies
+/// before the session is told. The session then attaches to the next owner.
+#[test]
+fn guarantees_hold_if_an_aborted_session_outlives_its_owner() {
+    run_seed(287, SimOptions { members: 3, ..SimOptions::default() });
+}
+
 #[test]
 fn same_seed_gives_same_result() {
     for seed in 0..2 {
