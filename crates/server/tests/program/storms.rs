@@ -5,6 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use stentor_net::limits::STANZA_PERMITS;
 use stentor_runtime::limits::{BACKLOG_BYTES_PER_UNIT, BACKLOG_MAX};
 
@@ -36,6 +37,17 @@ fn stop(mut server: CheckedServer) {
 
 fn metric(server: &CheckedServer, name: &str) -> usize {
     values(server.http.unwrap())[name] as usize
+}
+
+/// Waits for the first round of the jobs that still read the store after the member is ready. The job "retention"
+/// begins when the preload has ended, so this waits for the preload too.
+fn wait_for_startup_reads(server: &CheckedServer) {
+    let jobs =
+        || server.run_json(&["overview"])["members"][0]["jobs"].as_array().cloned().unwrap_or_default();
+    for name in ["domains", "keystore", "retention"] {
+        let has_run = |job: &Value| job["name"] == name && job["ended"].is_string();
+        wait_for(&format!("the job {name} has run"), || jobs().iter().any(has_run));
+    }
 }
 
 /// Statements that use this table wait until this is dropped.
@@ -99,6 +111,7 @@ fn storm_is_admitted_with_few_statements() {
         ("STENTOR__LIMITS__LOGIN_SECONDS_MAX", "5"),
     ];
     let server = member(&postgres, &limits);
+    wait_for_startup_reads(&server);
     let mut inside = Vec::new();
     for accounts in [0..8, 8..36] {
         let logins = accounts.len();
@@ -106,7 +119,9 @@ fn storm_is_admitted_with_few_statements() {
         inside.extend(storm(&server, accounts, || {}));
         let statements = metric(&server, "stentor_store_statements_total") - before;
         println!("{statements} statements for {logins} logins");
-        // One of them is the second read of the credential, which catches a revocation before the bind.
+        // A login that shares no statement needs four: it reads the credential, loads the account, reads the
+        // credential again to catch a revocation, and commits the presence. The fifth leaves room for the health
+        // checks of a request for metrics (up to four), a lane's first read, and the keystore's read once a minute.
         assert!((1..=5 * logins).contains(&statements), "{statements} statements for {logins} logins");
     }
 
