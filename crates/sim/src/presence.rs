@@ -1,15 +1,18 @@
 //! Checks the presence that clients receive. Nobody may be reported as offline whose stream is kept or resumed. There
-//! are three exceptions (decision 0014):
+//! are four exceptions (decision 0014):
 //!
 //! - Live members cannot reach each other for longer than a slot's owner waits for sessions.
 //! - A link has no room for a message to a session whose stream cannot be resumed, and the session is not told:
 //!   the link is down, or the sending member is removed first.
 //! - A user entity is lost that alone knew of a stream which waits to be resumed.
+//! - The client itself has sent unavailable and then available presence, and a user entity is lost before it has
+//!   confirmed or stored that it handled them. The next entity sends both again.
 
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use stentor_engine::{MemberId, SessionKey};
+use stentor_engine::{MemberId, SessionKey, UnconfirmedStanza};
+use stentor_xmpp::{PresenceType, Stanza, StanzaKind, ns};
 
 /// The time during which a client is available. It ends when the client sends unavailable presence, or when its stream
 /// is abandoned.
@@ -27,7 +30,9 @@ impl fmt::Display for PresencePeriod {
 
 impl PresencePeriod {
     /// Parses a presence period from the status of a presence stanza.
-    pub(crate) fn parse(status: &str) -> Option<Self> {
+    pub(crate) fn from_stanza(stanza: &Stanza) -> Option<Self> {
+        let element = stanza.child("status", ns::CLIENT)?;
+        let status = element.text();
         let (client, number) = status.split_once(' ')?;
         Some(Self { client: client.parse().ok()?, number: number.parse().ok()? })
     }
@@ -43,6 +48,10 @@ struct ActivePresence {
     was_partitioned: bool,
     /// True if a user entity has ended the client's resource, and its session has attached again without knowing that.
     was_aborted: bool,
+    /// How often a user entity has replayed the client's own unavailable presence from before this period.
+    replays: usize,
+    /// The clients that have seen such a replay, with the number of times.
+    replays_seen: BTreeMap<usize, usize>,
     /// The reports that it has ended: when, and to which client.
     unavailable_reports: Vec<(u64, usize)>,
 }
@@ -59,6 +68,8 @@ pub(crate) struct PresenceChecker {
     aborted_sessions: BTreeSet<SessionKey>,
     /// The sessions that were aborted because a link was full while it was up, by the member that aborted them.
     queued_aborts: BTreeMap<MemberId, Vec<SessionKey>>,
+    /// For each attaching session: the number of its unconfirmed unavailable presence, and the period that follows it.
+    unconfirmed_unavailable: BTreeMap<SessionKey, (u64, PresencePeriod)>,
 }
 
 impl PresenceChecker {
@@ -70,6 +81,8 @@ impl PresenceChecker {
             account,
             was_partitioned: false,
             was_aborted: false,
+            replays: 0,
+            replays_seen: BTreeMap::new(),
             unavailable_reports: Vec::new(),
         };
         self.current.insert(client, presence);
@@ -125,6 +138,37 @@ impl PresenceChecker {
         }
     }
 
+    /// A session hands its unconfirmed stanzas to the next user entity. They follow the stanza number `confirmed`.
+    pub(crate) fn on_handover(&mut self, session: SessionKey, confirmed: u64, copies: &[UnconfirmedStanza]) {
+        self.unconfirmed_unavailable.remove(&session);
+        let mut last_unavailable = None;
+        for (number, copy) in (confirmed + 1..).zip(copies) {
+            let UnconfirmedStanza::Stanza(stanza) = copy else { continue };
+            if stanza.kind() != StanzaKind::Presence || stanza.to().is_some() {
+                continue;
+            }
+            if stanza.presence_type() == PresenceType::Unavailable {
+                last_unavailable = Some(number);
+            } else if let Some(unavailable) = last_unavailable
+                && let Some(period) = PresencePeriod::from_stanza(stanza)
+            {
+                self.unconfirmed_unavailable.insert(session, (unavailable, period));
+            }
+        }
+    }
+
+    /// A user entity replays a session's stanzas. It knows that those up to `handled` were handled before, so it must
+    /// skip outdated presence among them. It cannot tell whether contacts have seen the later ones.
+    pub(crate) fn on_replay(&mut self, session: SessionKey, handled: u64) {
+        if let Some((unavailable, period)) = self.unconfirmed_unavailable.remove(&session)
+            && unavailable > handled
+            && let Some(current) = self.current.get_mut(&period.client)
+            && current.number == period.number
+        {
+            current.replays += 1;
+        }
+    }
+
     /// True if the client's user entity may not know of the presence period.
     pub(crate) fn is_unconfirmed(&self, client: usize) -> bool {
         self.current.get(&client).is_some_and(|current| current.was_partitioned)
@@ -144,6 +188,9 @@ impl PresenceChecker {
             // The user entity may have waited for this client since.
             Some(current) if current.was_partitioned || current.was_aborted => {
                 coverage.unavailable_partitioned += 1
+            }
+            Some(current) if current.replays_seen.get(&watcher).copied().unwrap_or(0) < current.replays => {
+                *current.replays_seen.entry(watcher).or_default() += 1;
             }
             Some(current) => {
                 // The client itself may not know it yet.

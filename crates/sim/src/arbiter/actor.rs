@@ -87,6 +87,11 @@ impl SimDriver<'_> {
         {
             listeners.push.record_detached(session.serial);
         }
+        if let SupervisorMessage::Event(EntityEvent::Session(session, FromSession::Attach(handover)), _) =
+            &message
+        {
+            self.sim.presence.on_handover(*session, handover.confirmed, &handover.unconfirmed);
+        }
         let mut outputs = Vec::new();
         if actor.level != hosts.level {
             actor.level = hosts.level;

@@ -254,6 +254,9 @@ impl ArbiterDriver for SimDriver<'_> {
     fn on_effect_sent(&mut self, owner: &EntityKey, epoch: Epoch, effect: &OutgoingEffect) {
         let sim: &mut SimContext = self.sim;
         sim.check_release(owner, self.arbiter.state.me(), epoch);
+        if let OutgoingEffect::Session(session, ToSession::Attached { inbound, .. }) = effect {
+            sim.presence.on_replay(*session, *inbound);
+        }
         if let OutgoingEffect::Event(key, event) = effect {
             sim.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
             sim.history.on_effect_sent(key, event, &mut sim.coverage);

@@ -48,8 +48,7 @@ impl SimClient {
 
     /// A contact was reported as available.
     pub(super) fn on_contact_available(&mut self, from: &Jid, stanza: &Stanza) {
-        let status = stanza.child("status", ns::CLIENT);
-        if let Some(period) = status.and_then(|status| PresencePeriod::parse(&status.text())) {
+        if let Some(period) = PresencePeriod::from_stanza(stanza) {
             self.unavailable.remove(from.as_str());
             self.view.insert(from.as_str().into(), period);
         }

@@ -6,7 +6,7 @@ use crate::client::account;
 use crate::context::SimMessageId;
 use crate::coverage::Coverage;
 use crate::presence::PresenceChecker;
-use stentor_engine::{EntityKey, LogId, MemberId, SessionKey};
+use stentor_engine::{EntityKey, LogId, MemberId, SessionKey, UnconfirmedStanza};
 use stentor_xmpp::Stanza;
 
 const SENDER: usize = 0;
@@ -111,6 +111,30 @@ fn session_aborted_over_a_live_link_may_be_reported_offline_only_if_the_sender_i
     assert!(is_allowed(sender, false));
     assert!(!is_allowed(sender, true), "its stream has to wait for resumption");
     assert!(!is_allowed(MemberId(3), false), "a sender that is alive has to end the session");
+}
+
+#[test]
+fn own_unavailable_presence_may_be_replayed_once_unless_it_is_stored_as_handled() {
+    let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+    let copy = |xml: &str| UnconfirmedStanza::Stanza(Stanza::from_bytes(xml.as_bytes()).unwrap());
+    let is_allowed = |first: &str, handled: u64, reports: u64| {
+        let mut presence = PresenceChecker::default();
+        let mut coverage = Coverage::default();
+        let period = presence.on_available(SENDER, 0);
+        let available = format!("<presence><status>{period}</status></presence>");
+        presence.on_handover(session, 19, &[copy(first), copy(&available)]);
+        presence.on_replay(session, handled);
+        for now in 0..reports {
+            presence.on_unavailable_seen(now, (RECEIVER, 1), period, &mut coverage);
+        }
+        presence.check_final().is_none()
+    };
+    let unavailable = "<presence type='unavailable'/>";
+    let directed = "<presence type='unavailable' to='hall@rooms.example.org/nick'/>";
+    assert!(is_allowed(unavailable, 19, 1));
+    assert!(!is_allowed(unavailable, 19, 2), "it was replayed only once");
+    assert!(!is_allowed(unavailable, 20, 1), "the user entity knows that it was handled");
+    assert!(!is_allowed(directed, 19, 1), "it was not sent to contacts");
 }
 
 #[test]

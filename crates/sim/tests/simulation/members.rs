@@ -40,6 +40,13 @@ fn guarantees_hold_if_an_aborted_session_outlives_its_owner() {
     run_seed(287, SimOptions { members: 3, ..SimOptions::default() });
 }
 
+/// In this seed, a client goes offline and comes back. Its user entity tells the contacts, and is lost before the
+/// session gets the confirmation. The next owner sends both presence stanzas again.
+#[test]
+fn guarantees_hold_if_unconfirmed_presence_is_replayed() {
+    run_seed(863, SimOptions { members: 3, ..SimOptions::default() });
+}
+
 #[test]
 fn same_seed_gives_same_result() {
     for seed in 0..2 {
