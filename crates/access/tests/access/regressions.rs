@@ -400,6 +400,19 @@ fn listed_stranger_reaches_a_device_only_after_its_presence() {
 }
 
 #[test]
+fn presence_that_a_ban_stops_neither_promises_nor_ends_an_exemption() {
+    let (listed, banned) = (Alice.desk(), Tina.desk());
+    let presence = Action::SendPresence { by: banned, to: listed };
+    let call = Action::Call { by: listed, to: banned };
+    check(&[
+        &[rule(Rule::BlockListed(Alice), true)],
+        &[rule(Rule::Banned(Tina), true), presence, call],
+        &[rule(Rule::Banned(Tina), false), presence, call],
+        &[rule(Rule::Banned(Tina), true), presence, call],
+    ]);
+}
+
+#[test]
 fn removal_of_an_account_is_not_repeated_in_a_new_room_after_a_crash() {
     let destroy = Action::DestroyRoom { by: Actor::Operator, room: ROOM };
     let create = Action::CreateRoom { by: Actor::Operator, room: ROOM, owner: Bob };

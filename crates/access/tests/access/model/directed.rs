@@ -11,7 +11,11 @@ impl Model {
         self.send_to_device(by.person, to, reach);
         if !self.blocks(by.person, to.person) {
             // Presence to somebody who sees it anyway gives no exemption that outlasts the contact.
-            let is_recorded = !self.is_contact(by.person, to.person);
+            let is_no_contact = !self.is_contact(by.person, to.person);
+            // The manual leaves open whether presence that the sender's ban stops counts as sent. An exemption from
+            // before the ban stays.
+            let is_stopped = self.is_banned_at(by.person, to.person.domain());
+            let is_recorded = is_no_contact & Verdict::open_if(is_stopped);
             let recipients = self.account_mut(by.person).presence_recipients.entry(by).or_default();
             let recipient = recipients.entry(to.person).or_default();
             *recipient = (*recipient | is_recorded) & Verdict::open_if(may_be_withheld);
