@@ -421,7 +421,10 @@ impl MessageHistory {
             if message.is_acknowledged && !has_arrived && !may_lose && !self.may_lose_error(*id, message) {
                 violations.push(format!("{id} to {:?} was acknowledged and nobody got it", message.to));
             }
-            if has_arrived && message.errors.is_empty() && !message.is_rejected && !may_lose {
+            // An error that is only in memory has no log entry, and can be lost with a stream without management.
+            let is_refused =
+                !message.errors.is_empty() || message.is_rejected || message.error_issued_at.is_some();
+            if has_arrived && !is_refused && !may_lose {
                 for (client, period) in &message.awaited {
                     if is_ready(*client, *period) && !message.received.contains_key(client) {
                         violations.push(format!("client {client} was ready for {id} and never got it"));

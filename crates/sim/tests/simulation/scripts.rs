@@ -32,3 +32,9 @@ fn guarantees_hold_with_scripts_in_a_cluster() {
 fn presence_before_a_waiting_message_is_not_duplicated() {
     run_seed(83, SimOptions { members: 1, has_scripts: true, ..SimOptions::default() });
 }
+
+/// A script refuses a message on a server that keeps none, and the error is lost with a stream without management.
+#[test]
+fn refused_message_is_not_awaited_if_its_error_is_lost() {
+    run_seed(224, SimOptions { members: 1, has_scripts: true, ..SimOptions::default() });
+}
