@@ -200,7 +200,12 @@ impl ParkedStanzas {
     pub(crate) fn park_for_client(&mut self, client: ParkedClient, first: u64, stanza: Stanza) {
         let Some(from) = stanza.from().cloned() else { return };
         let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
-        let events = [EntityEvent::Session(client.session, inbound)].into();
+        self.park_session_event(client, from, inbound);
+    }
+
+    /// Starts a queue with an event of the session of the client `from`.
+    pub(crate) fn park_session_event(&mut self, client: ParkedClient, from: Jid, event: FromSession) {
+        let events = [EntityEvent::Session(client.session, event)].into();
         self.queues.push(ParkedQueue { from, client: Some(client), events, bytes: 0, holds_room: false });
     }
 

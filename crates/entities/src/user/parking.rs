@@ -1,8 +1,8 @@
 //! Lets the stanzas of one sender [wait](crate::state::ParkedStanzas) for a listener or for [an earlier
 //! stanza](super::stream_order), and decides them afterwards.
 
-use super::User;
 use super::timer::UserTimer;
+use super::{Resource, User};
 use crate::state::{ParkedClient, ROOM_HOLD_MAX};
 use stentor_engine::{Effects, EntityEvent, FromSession, Now};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
@@ -10,23 +10,36 @@ use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
 /// Milliseconds by which the timer of a hold is late, so that it never fires before the deadline.
 const TIMER_MARGIN: u64 = 10;
 
+impl Resource {
+    /// `None` if it has no session.
+    fn parked_client(&self) -> Option<ParkedClient> {
+        Some(ParkedClient {
+            session: self.session?,
+            attachment: self.attachment,
+            is_managed: self.management.is_some(),
+            is_resumable: self.management.as_ref().is_some_and(|management| management.is_resumable),
+        })
+    }
+}
+
 impl User {
     /// Parks the last stanza of this resource, which then counts as not handled.
     pub(super) fn park(&mut self, index: usize, stanza: Stanza) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let number = resource.handled;
-        let attachment = resource.attachment;
-        let management = &resource.management;
-        let is_managed = management.is_some();
-        let is_resumable = management.as_ref().is_some_and(|management| management.is_resumable);
         resource.handled = number.saturating_sub(1);
-        if let Some(session) = resource.session {
-            self.parked.park_for_client(
-                ParkedClient { session, attachment, is_managed, is_resumable },
-                number,
-                stanza,
-            );
+        if let Some(client) = resource.parked_client() {
+            self.parked.park_for_client(client, number, stanza);
         }
+    }
+
+    /// Parks the end of this resource's stream, which cannot be resumed.
+    pub(super) fn park_end(&mut self, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(client) = resource.parked_client() else { return };
+        resource.is_leaving |= !client.is_managed;
+        let end = FromSession::Detached { attachment: client.attachment, resumable: false };
+        self.parked.park_session_event(client, resource.jid.to_jid(), end);
     }
 
     /// Returns the event, unless it waits behind an earlier one. The end of a stream waits too, since programs send a

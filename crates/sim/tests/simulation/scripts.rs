@@ -38,3 +38,9 @@ fn presence_before_a_waiting_message_is_not_duplicated() {
 fn refused_message_is_not_awaited_if_its_error_is_lost() {
     run_seed(224, SimOptions { members: 1, has_scripts: true, ..SimOptions::default() });
 }
+
+/// The room's gate refuses a line, and the client leaves before the retransmission.
+#[test]
+fn leave_does_not_overtake_a_line_that_a_full_gate_refused() {
+    run_seed(369, SimOptions { members: 1, has_scripts: true, ..SimOptions::default() });
+}

@@ -319,6 +319,7 @@ impl User {
 
     /// Handles the recipient's confirmation of one of our forwards.
     pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        self.finish_room_message(now, &confirmation);
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
             self.on_subscription_delivered(now, &stanza, effects);
             let is_of_client =

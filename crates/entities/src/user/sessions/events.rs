@@ -65,7 +65,14 @@ impl User {
             }
             FromSession::Aborted => self.on_detached(now, session, true, effects),
             // The number does not matter: the session may have a new one that it does not know yet.
-            FromSession::Detached { resumable, .. } => self.on_detached(now, session, resumable, effects),
+            FromSession::Detached { resumable, .. } => {
+                let ending = self.ending_resource(session, resumable);
+                let is_parked =
+                    ending.is_some_and(|index| self.park_end_behind_messages(now, index, effects));
+                if !is_parked {
+                    self.on_detached(now, session, resumable, effects);
+                }
+            }
         }
     }
 
@@ -83,6 +90,14 @@ impl User {
             self.on_unknown_session(session, attachment, effects);
         }
         index
+    }
+
+    /// The resource of a session that detaches, unless it will wait to be resumed.
+    fn ending_resource(&self, session: SessionKey, resumable: bool) -> Option<usize> {
+        self.resources.iter().position(|resource| {
+            let is_resumable = resource.management.as_ref().is_some_and(|management| management.is_resumable);
+            resource.session == Some(session) && !(resumable && is_resumable)
+        })
     }
 
     fn has_session(&self, session: SessionKey) -> bool {
@@ -363,6 +378,7 @@ impl User {
         effects: &mut Effects,
     ) {
         self.persist_handled(now, index, effects);
+        self.flush_room_messages(now, index, effects);
         self.on_unavailable(now, index, None, effects);
         let resource = self.resources.swap_remove(index);
         if resource.session.is_some() || error.is_some() {

@@ -25,6 +25,8 @@ pub(super) enum Scope {
     OfflineMessages,
     /// Another account, a room or a node of this server.
     Entity(EntityKey),
+    /// The client's messages that this room has not confirmed. They are only tracked while its stream waits for them.
+    RoomMessages(EntityKey),
     /// A service's lists of its rooms or nodes.
     Directory(BareJid),
     /// Nothing that a request to this server reads or changes.
@@ -34,7 +36,7 @@ pub(super) enum Scope {
 impl Scope {
     /// True if the response has to come from another entity than the sender's account.
     pub(super) fn is_other_entity(&self) -> bool {
-        matches!(self, Self::Entity(_) | Self::Directory(_) | Self::Roster(Some(_)))
+        matches!(self, Self::Entity(_) | Self::RoomMessages(_) | Self::Directory(_) | Self::Roster(Some(_)))
     }
 }
 
@@ -52,7 +54,7 @@ pub(super) enum Access {
 }
 
 /// The scope of a stanza, and its access to it.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Footprint {
     pub scope: Scope,
     pub access: Access,
@@ -157,11 +159,14 @@ impl Footprint {
 
     /// True if the result of either stanza could change, unless this one waits until the `earlier` one is finished.
     pub(super) fn depends_on(&self, earlier: &Self) -> bool {
-        use Scope::{Account, Blocklist, Directory, Entity, OfflineMessages, Roster, Unrelated};
+        use Scope::{
+            Account, Blocklist, Directory, Entity, OfflineMessages, RoomMessages, Roster, Unrelated,
+        };
         if (earlier.access, self.access) == (Access::Read, Access::Read) {
             return false;
         }
         match (&earlier.scope, &self.scope) {
+            (RoomMessages(_), _) => true,
             (Account(first), Account(second)) => first.is_none() || second.is_none() || first == second,
             (Account(first), _) if earlier.access == Access::Write => {
                 first.is_none() || self.access != Access::Read

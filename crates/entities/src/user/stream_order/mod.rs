@@ -5,10 +5,12 @@
 //!
 //! Presence has no response. If a stanza depends on it, the account pings the recipient, and waits for that response.
 //! Presence that starts the delivery of offline messages is in flight until all are sent, or the client is behind.
+//! A leave, or another change in a room, also waits for the client's [unconfirmed messages](room_messages) there.
 //!
 //! After a timeout, nothing waits for that recipient until it responds again, or another timeout period has passed.
 
 mod footprint;
+mod room_messages;
 
 use super::User;
 use super::sessions::DeliveryMode;
@@ -43,7 +45,7 @@ impl ConstEmpty for InFlightStanzas {
         &Self { stanzas: VecDeque::new(), parked: None, timed_out: Vec::new(), locked_room: None };
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct InFlightStanza {
     footprint: Footprint,
     /// The address from which the response comes.
@@ -52,6 +54,12 @@ struct InFlightStanza {
     id: Option<Box<str>>,
     /// When it times out, on the monotonic clock.
     deadline: u64,
+}
+
+impl InFlightStanza {
+    fn is_room_messages(&self) -> bool {
+        matches!(self.footprint.scope, Scope::RoomMessages(_))
+    }
 }
 
 impl InFlightStanzas {
@@ -73,7 +81,10 @@ impl InFlightStanzas {
 
     /// Removes the stanzas whose deadline has passed. If one had no response, later ones of its scope go with it.
     fn expire(&mut self, now: Now) {
-        self.timed_out.retain(|stanza| stanza.deadline > now.monotonic);
+        // While one room is awaited, others stay timed out. Otherwise two rooms could take turns for ever.
+        let awaits_room = self.stanzas.iter().any(InFlightStanza::is_room_messages);
+        self.timed_out
+            .retain(|stanza| stanza.deadline > now.monotonic || awaits_room && stanza.is_room_messages());
         let (expired, pending): (VecDeque<_>, VecDeque<_>) =
             self.stanzas.drain(..).partition(|stanza| stanza.deadline <= now.monotonic);
         for stanza in expired {
@@ -142,11 +153,16 @@ impl LazyBox<InFlightStanzas> {
 impl User {
     /// Handles the next stanza of the resource at `index`, or parks it behind one that it depends on.
     pub(super) fn handle_in_order(&mut self, now: Now, index: usize, stanza: Stanza, effects: &mut Effects) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(resource) = self.resources.get(index) else { return };
         if stanza.kind() == StanzaKind::Message && resource.in_flight.is_empty() {
             return self.on_client_stanza(now, index, stanza, effects);
         }
-        match Footprint::of(&stanza, &self.key, &self.hosts) {
+        let footprint = Footprint::of(&stanza, &self.key, &self.hosts);
+        if let Some(footprint) = &footprint {
+            self.track_messages_before(now, index, &stanza, footprint);
+        }
+        let Some(resource) = self.resources.get(index) else { return };
+        match footprint {
             Some(footprint) if resource.in_flight.blocks(&footprint) => {
                 let stanza = stanza.with_from(resource.jid.to_jid());
                 self.ping_recipients(now, index, &footprint, effects);
@@ -336,6 +352,12 @@ impl User {
     pub(super) fn stop_waiting_for_others(&mut self) -> bool {
         let mut has_waited = false;
         for resource in &mut self.resources {
+            // Unless they count as timed out, the released stanza would track these messages again.
+            let messages = resource.in_flight.stanzas.iter().filter(|stanza| stanza.is_room_messages());
+            let messages: Vec<InFlightStanza> = messages.cloned().collect();
+            if !messages.is_empty() {
+                resource.in_flight.timed_out.extend(messages);
+            }
             has_waited |=
                 resource.in_flight.forget(|stanza| !matches!(stanza.footprint.scope, Scope::Account(_)));
         }
@@ -365,8 +387,10 @@ impl User {
             .flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
         if let Some(deadline) = in_flight.map(|stanza| stanza.deadline).min() {
             self.is_order_timer_set = true;
+            // A stanza that is tracked later can have an earlier deadline than a room's messages.
+            let delay = deadline.saturating_sub(now.monotonic).min(RESPONSE_TIMEOUT);
             // The extra second joins the timeouts of a burst.
-            UserTimer::Order.set(deadline.saturating_sub(now.monotonic) + 1_000, effects);
+            UserTimer::Order.set(delay + 1_000, effects);
         }
     }
 }

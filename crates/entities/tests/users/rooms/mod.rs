@@ -10,6 +10,7 @@ mod corrections;
 mod imported;
 mod invitations;
 mod large;
+mod leaving;
 mod limits;
 mod nicknames;
 mod non_occupants;
