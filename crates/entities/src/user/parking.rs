@@ -33,12 +33,16 @@ impl User {
         }
     }
 
-    /// Parks the end of this resource's stream, which cannot be resumed.
-    pub(super) fn park_end(&mut self, index: usize) {
+    /// Parks the end of this resource's stream, which cannot be resumed from now on. `resumable` is the flag of the
+    /// session's event, which tells a lost connection from a closed stream.
+    pub(super) fn park_end(&mut self, index: usize, resumable: bool) {
         let Some(resource) = self.resources.get_mut(index) else { return };
+        if let Some(management) = &mut resource.management {
+            management.is_resumable = false;
+        }
         let Some(client) = resource.parked_client() else { return };
         resource.is_leaving |= !client.is_managed;
-        let end = FromSession::Detached { attachment: client.attachment, resumable: false };
+        let end = FromSession::Detached { attachment: client.attachment, resumable };
         self.parked.park_session_event(client, resource.jid.to_jid(), end);
     }
 

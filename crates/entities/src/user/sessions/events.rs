@@ -68,7 +68,7 @@ impl User {
             FromSession::Detached { resumable, .. } => {
                 let ending = self.ending_resource(session, resumable);
                 let is_parked =
-                    ending.is_some_and(|index| self.park_end_behind_messages(now, index, effects));
+                    ending.is_some_and(|index| self.park_end_behind_messages(now, index, resumable, effects));
                 if !is_parked {
                     self.on_detached(now, session, resumable, effects);
                 }

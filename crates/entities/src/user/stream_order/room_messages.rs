@@ -53,14 +53,20 @@ impl User {
     }
 
     /// Parks the end of the stream at `index`, if that would overtake a message. Returns whether it was parked.
-    pub(crate) fn park_end_behind_messages(&mut self, now: Now, index: usize, effects: &mut Effects) -> bool {
+    pub(crate) fn park_end_behind_messages(
+        &mut self,
+        now: Now,
+        index: usize,
+        resumable: bool,
+        effects: &mut Effects,
+    ) -> bool {
         self.track_room_messages(now, index, None);
         let Some(resource) = self.resources.get_mut(index) else { return false };
         if !resource.in_flight.stanzas.iter().any(InFlightStanza::is_room_messages) {
             return false;
         }
         resource.in_flight.parked = Some(Footprint::immediate(Scope::Unrelated, Access::Read));
-        self.park_end(index);
+        self.park_end(index, resumable);
         self.set_order_timer(now, effects);
         true
     }

@@ -120,3 +120,31 @@ fn message_is_retransmitted_before_the_server_ends_the_stream() {
     scenario.connects(B);
     scenario.assert_received(A, &[&said(A, "bob", "bye"), BOB_LEFT]);
 }
+
+#[test]
+fn lost_connection_that_waits_does_not_count_as_closed() {
+    let mut scenario = overloaded_room();
+    // This session stays silent, so only a closed stream would show that it has read the message.
+    scenario.connects(B);
+    scenario.sends(A, &format!("<message to='{B}' type='chat' id='unread'><body>b</body></message>"));
+    scenario.advance_time(3);
+    assert!(scenario.take(B).concat().contains("id='unread'"));
+    scenario.loses_connection(B);
+    scenario.clients.remove(B);
+    scenario.unreachable = None;
+    scenario.advance_time(10);
+    scenario.connects(B);
+    scenario.sends(B, "<presence/>");
+    assert!(scenario.take(B).concat().contains("id='unread'"));
+}
+
+#[test]
+fn closed_stream_that_waits_cannot_be_resumed() {
+    let mut scenario = overloaded_room();
+    scenario.enables_sm(B, true);
+    scenario.closes(B);
+    scenario.resumes(B, 0);
+    assert!(scenario.clients[B].attachment.is_none());
+    scenario.clients.remove(B);
+    assert_message_precedes(&mut scenario, &[BOB_LEFT]);
+}
