@@ -168,6 +168,16 @@ impl User {
     /// to attach, from a member that could not be reached. So the store must know that it is refused, before the
     /// client gets the response.
     fn close_stream(&mut self, now: Now, stream: StreamId, effects: &mut Effects) -> Option<StanzaCounter> {
+        // A resource whose end is pending still has the count, and handles no more stanzas.
+        let ending = self.resources.iter().position(|resource| {
+            resource.management.as_ref().is_some_and(|m| m.stream == stream && m.is_id_sent)
+        });
+        if let Some(index) = ending {
+            let by = self.next_attachment();
+            self.record_superseded(now, index, by, effects);
+            let (_, handled) = self.resources.get(index)?.counter()?;
+            return Some(StanzaCounter(handled as u32));
+        }
         let ended_stream = self.streams.get(&stream).copied().unwrap_or_default();
         if self.hosts.is_clustered && self.account.is_some() {
             let by = self.next_attachment();

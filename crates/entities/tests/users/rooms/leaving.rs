@@ -142,9 +142,11 @@ fn lost_connection_that_waits_does_not_count_as_closed() {
 fn closed_stream_that_waits_cannot_be_resumed() {
     let mut scenario = overloaded_room();
     scenario.enables_sm(B, true);
+    scenario.sends(B, "<iq type='get' id='roster'><query xmlns='jabber:iq:roster'/></iq>");
     scenario.closes(B);
+    scenario.take(B);
     scenario.resumes(B, 0);
-    assert!(scenario.clients[B].attachment.is_none());
+    scenario.assert_received(B, &["not resumed, handled 1"]);
     scenario.clients.remove(B);
     assert_message_precedes(&mut scenario, &[BOB_LEFT]);
 }
