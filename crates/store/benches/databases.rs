@@ -1,5 +1,5 @@
 //! Compares the CPU time that PostgreSQL and MongoDB spend on an entry, each on three nodes.
-//! `scripts/test.d/store-costs` runs it, and it prints the table of docs/stores.md. It fails if MongoDB is too
+//! `scripts/test.d/store-costs` runs it, and it prints the costs by batch size. It fails if MongoDB is too
 //! expensive, or if one shard does most of the work.
 //!
 //! Each entry of a batch has another owner, 305 bytes and a contact. Every second one comes with a record. Batches
