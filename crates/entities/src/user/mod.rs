@@ -41,7 +41,7 @@ use account::{AccountMetadata, DisabledRecord, PasswordChange};
 use contacts::{Blocklist, OnlineRecords, PendingPresenceResync, PreauthTokens, RecentUnavailable, Roster};
 use iq::{PendingIqs, SuspendedIq};
 use load::EndedStream;
-use messages::{ArchivePreferences, DeletedRange, Inbox, UncopiedMessages};
+use messages::{ArchivePreferences, DeletedRange, Inbox, LatestNotifications, UncopiedMessages};
 use pacing::BackpressureState;
 use rooms::UserRoomState;
 use sessions::ReattachState;
@@ -169,6 +169,7 @@ pub struct User {
     /// The account's choice of what is archived, if it has made one (XEP-0441).
     preferences: Option<Box<ArchivePreferences>>,
     uncopied: LazyBox<UncopiedMessages>,
+    latest_notifications: LazyBox<LatestNotifications>,
     /// Tokens of people whom the user has invited (XEP-0379).
     preauth_tokens: LazyBox<PreauthTokens>,
     is_order_timer_set: bool,
@@ -230,6 +231,7 @@ impl Entity for User {
             blocklist: Blocklist::default(),
             preferences: None,
             uncopied: LazyBox::default(),
+            latest_notifications: LazyBox::default(),
             preauth_tokens: LazyBox::default(),
             is_order_timer_set: false,
             is_settle_due: false,

@@ -23,3 +23,9 @@ fn single_server_delivers_items_and_carbons_to_devices() {
 fn cluster_delivers_items_and_carbons_to_devices() {
     check(3, 4);
 }
+
+/// A last item waits at the former owner of its subscriber's slot, while the next item goes to the new owner.
+#[test]
+fn last_item_does_not_follow_a_newer_item_when_a_slot_moves() {
+    run_seed(81, SimOptions { members: 3, has_devices: true, ..SimOptions::default() });
+}

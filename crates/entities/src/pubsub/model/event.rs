@@ -11,6 +11,20 @@ pub(crate) fn id_prefix(node: &str) -> String {
     format!("{}-", DedupKey::from_parts([node]))
 }
 
+/// The id of the notification with this number, which a node sends at the time `unix`.
+pub(crate) fn notification_id(node: &str, unix: u64, number: u64) -> String {
+    format!("{}{unix:x}-{number:x}", id_prefix(node))
+}
+
+/// Splits a [`notification_id`] into the part that identifies the node, and the time with the number.
+pub(crate) fn parse_id(id: &str) -> Option<(&str, (u64, u64))> {
+    let (rest, number) = id.rsplit_once('-')?;
+    let (prefix, unix) = rest.rsplit_once('-')?;
+    let unix = u64::from_str_radix(unix, 16).ok()?;
+    let number = u64::from_str_radix(number, 16).ok()?;
+    Some((prefix, (unix, number)))
+}
+
 /// An item was published at a node with this configuration and this owner.
 pub(crate) fn published(
     node: &str,

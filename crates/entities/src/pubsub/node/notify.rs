@@ -80,7 +80,7 @@ impl ServiceNode {
 
     fn next_id(&mut self, now: Now) -> String {
         self.event_count += 1;
-        format!("{}{:x}-{:x}", event::id_prefix(&self.name), now.unix, self.event_count)
+        event::notification_id(&self.name, now.unix, self.event_count)
     }
 
     fn broadcast(&mut self, now: Now, event: &Element, is_for_all: bool, effects: &mut Effects) {

@@ -7,6 +7,7 @@
 //! new ones.
 
 use super::drop_notices::DroppedKind;
+use super::last_items::ItemNotification;
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
 use crate::pubsub::model::event;
@@ -24,7 +25,7 @@ impl User {
     /// there is room for it.
     ///
     /// A node's last item is not sent reliably. For a client that is online it is stored too, or it would overtake the
-    /// notifications in the log, and be copied to other devices.
+    /// notifications in the log, and be copied to other devices. It is dropped if a newer item has overtaken it.
     pub(crate) fn store_notification(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -35,6 +36,10 @@ impl User {
             return FilterStep::Continue;
         }
         let Some(to) = stanza.to() else { return FilterStep::Continue };
+        let item = ItemNotification::from_stanza(stanza);
+        if !is_reliable && item.is_some_and(|item| self.latest_notifications.has_overtaken(item)) {
+            return FilterStep::CONSUMED;
+        }
         let is_online = match to.resource() {
             Some(name) => self.resources.iter().any(|resource| resource.name() == name),
             None => self.resources.iter().any(|resource| resource.accepts_messages()),
@@ -48,6 +53,9 @@ impl User {
             self.report_refused(now, stanza, effects);
             // The type of this error is `wait`, so the subscription does not end.
             return FilterStep::Done(rejected(StanzaCondition::ResourceConstraint));
+        }
+        if is_reliable && let Some(item) = item {
+            self.latest_notifications.record(item);
         }
         if to.is_bare() && is_reliable {
             return FilterStep::Continue;

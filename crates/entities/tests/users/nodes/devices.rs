@@ -2,8 +2,10 @@
 //! subscribers who do not exist any more (12.4).
 
 use super::*;
+use stentor_engine::EntityEvent;
 use stentor_entities::{UserLimits, transfer};
 use stentor_transfer::{ImportBatch, TransferMessage, TransferOwner, TransferRecord};
+use stentor_xmpp::Stanza;
 
 const PHONE: &str = "francisco@b.example/phone";
 
@@ -77,6 +79,27 @@ fn last_item_reaches_only_the_device_that_subscribes() {
     assert!(set(&mut scenario, FRANCISCO, "", &subscribe).concat().contains("<item id='a'"));
     scenario.loses_connection(FRANCISCO);
     assert_eq!(received(&mut scenario, PHONE), [""; 0]);
+}
+
+/// The former owner of a slot passes on a last item, which can then arrive after a later notification.
+#[test]
+fn last_item_that_a_newer_item_has_overtaken_is_dropped() {
+    let mut scenario = with_device(UserLimits::default());
+    publishes(&mut scenario, HAMLET, "a", "a");
+    scenario.clear();
+    let subscribe = format!("<subscribe node='{NODE}' jid='{FRANCISCO}'/>");
+    let responses = set(&mut scenario, FRANCISCO, "", &subscribe);
+    let last_item = responses.iter().find(|response| response.contains("<item id='a'")).unwrap();
+    let arrives_late = |scenario: &mut Scenario| {
+        let event = EntityEvent::Relay(Stanza::parse(last_item).unwrap());
+        scenario.dispatch(crate::scenario::key(FRANCISCO), event);
+    };
+    arrives_late(&mut scenario);
+    assert_eq!(received(&mut scenario, FRANCISCO), ["a"], "it is still the last item");
+    publishes(&mut scenario, HAMLET, "b", "b");
+    arrives_late(&mut scenario);
+    assert_eq!(received(&mut scenario, FRANCISCO), ["b"]);
+    assert!(set(&mut scenario, FRANCISCO, "", &subscribe).concat().contains("<item id='b'"));
 }
 
 /// A device that never returns leaves room for messages to the person, and stays subscribed.
