@@ -7,6 +7,7 @@ mod browser;
 mod chaos;
 mod cluster_script;
 mod commands;
+mod cpu_lock;
 mod domains;
 mod encryption;
 mod failover;

@@ -1,6 +1,7 @@
 //! Generated client sessions have the same results whether their stanzas are pipelined or sent one by one. The driver is
 //! `sessions/order.py`. `STENTOR_FULL=1` plays 10,000 sessions in all.
 
+use crate::cpu_lock;
 use std::path::Path;
 use stentor_testkit::checked::scaled_count;
 use stentor_testkit::process::{built_program, child_command};
@@ -8,6 +9,7 @@ use stentor_testkit::tools::require;
 
 fn assert_pipelined_equals_sequential(setup: &str, first_seed: usize, sessions: usize) -> Result<(), String> {
     require("python3")?;
+    let _busy = cpu_lock::shared();
     let mut command = child_command("python3");
     command.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("sessions/order.py")).arg(setup);
     command.args([format!("--first-seed={first_seed}"), format!("--sessions={sessions}")]);

@@ -1,7 +1,8 @@
 //! Gajim, a desktop client, is in a room together with two libraries and a client for the terminal. It reads the
 //! messages from before it joined, and those that it missed.
 
-use super::{Result, RoomParticipant, USERS, lock_serial, room, show_log, talk};
+use super::{Result, RoomParticipant, USERS, room, show_log, talk};
+use crate::cpu_lock;
 use serde_json::json;
 use stentor_testkit::client::TestClient;
 use stentor_testkit::server::{OfferedMechanisms, StandaloneServer, TestServer, TlsMode};
@@ -11,7 +12,7 @@ const GAJIM: &str = "gajim";
 #[test]
 #[ignore = "needs slixmpp, xmpp.js, Profanity, Gajim, namespaces"]
 fn desktop_client_talks_and_reads_missed_messages() -> Result {
-    let _alone = lock_serial();
+    let _alone = cpu_lock::exclusive();
     // The bookmark is stored by a client that only supports PLAIN.
     let server = StandaloneServer::start(OfferedMechanisms::PlainToo)?;
     let result = run_scenario(&server);

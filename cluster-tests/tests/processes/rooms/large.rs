@@ -1,7 +1,8 @@
 //! A room whose list of occupants needs several batches. A client that enters gets the whole list, and its own
 //! presence last.
 
-use super::{Result, lock_serial, room};
+use super::{Result, room};
+use crate::cpu_lock;
 use std::collections::BTreeSet;
 use stentor_testkit::client::TestClient;
 use stentor_testkit::server::{self, OfferedMechanisms, TlsMode};
@@ -11,7 +12,7 @@ const USERS: (usize, usize) = (8, 15);
 
 #[test]
 fn joining_a_large_room_shows_all_occupants() -> Result {
-    let _alone = lock_serial();
+    let _alone = cpu_lock::exclusive();
     let server = server::start("stentor", OfferedMechanisms::PlainToo)?;
     let mut clients: Vec<TestClient> = Vec::new();
     let mut nicks = BTreeSet::new();

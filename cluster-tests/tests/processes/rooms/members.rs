@@ -2,7 +2,8 @@
 //! nobody has to rejoin, and no dead occupant stays in the list. The archive and the history have exactly the messages
 //! that each occupant received.
 
-use super::{Result, lock_serial};
+use super::Result;
+use crate::cpu_lock;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use stentor_testkit::client::TestClient;
@@ -174,7 +175,7 @@ fn wait_for_occupants(cluster: &TestCluster, users: &[OccupantClient], room: &st
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn room_and_occupants_survive_killed_members() -> Result {
-    let _alone = lock_serial();
+    let _alone = cpu_lock::exclusive();
     let mut cluster = cluster(&MEMBERS)?;
     let result = run_scenario(&mut cluster);
     if result.is_err() {

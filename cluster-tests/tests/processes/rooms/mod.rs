@@ -5,7 +5,7 @@ mod desktop;
 mod large;
 mod members;
 
-use parking_lot::{Mutex, MutexGuard};
+use crate::cpu_lock;
 use serde_json::{Value, json};
 use stentor_cluster_tests::clients;
 use stentor_cluster_tests::driver::{ClientDriver, ClientProgram, LoginParams};
@@ -13,14 +13,6 @@ use stentor_testkit::process;
 use stentor_testkit::server::{self, DOMAIN, OfferedMechanisms, TestServer, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
-
-/// The running test holds this lock. Some clients compute for seconds to log in, and would time out if a test with
-/// many clients ran at the same time.
-static SERIAL_LOCK: Mutex<()> = Mutex::new(());
-
-fn lock_serial() -> MutexGuard<'static, ()> {
-    SERIAL_LOCK.lock()
-}
 
 /// The people, each with another client. The first one creates the room.
 const USERS: [&str; 3] = ["slixmpp", "profanity", "xmpp-js"];
@@ -97,7 +89,7 @@ fn room() -> String {
 #[test]
 #[ignore = "needs slixmpp, xmpp.js, Profanity"]
 fn three_clients_talk_and_read_missed_messages() -> Result {
-    let _alone = lock_serial();
+    let _alone = cpu_lock::exclusive();
     let mut server = server::start("stentor", OfferedMechanisms::ScramOnly)?;
     let mut users = Vec::new();
     for nick in USERS {
