@@ -41,6 +41,8 @@ end
 
 class Stentor(servers.Stentor):
     keep = archive = "true"
+    # On a busy machine, a client's thread can wait for the CPU for longer than the default timeouts allow.
+    limits = "handshake_seconds_max = 60\nlogin_seconds_max = 180"
 
     def command(self) -> list[str]:
         """The server ends with the test, even if that is killed."""
