@@ -5,9 +5,9 @@ use stentor_entities::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entities::account_status::{GrantValidity, RoleScope};
+use stentor_entities::account_model::status::{GrantValidity, RoleScope};
+use stentor_entities::account_model::{ROLE, collection};
 use stentor_entities::registry::RegistryRequest;
-use stentor_entities::user::{ROLE, collection};
 use stentor_xmpp::BareJid;
 
 use crate::registry::{VERSION, decode};

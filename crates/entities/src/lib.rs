@@ -125,10 +125,10 @@
 //! - **Webhook events** go to a queue by reliable delivery, and are committed together with their change. A queue
 //!   confirms at once, so no account or room waits for a receiver.
 
-pub mod account_profile;
-pub mod account_status;
+pub mod account_model;
 pub mod admin_tasks;
 mod administration;
+mod any_entity;
 mod archive;
 mod delivery;
 mod directory;
@@ -137,10 +137,12 @@ pub mod groups;
 mod hosts;
 mod kinds;
 mod listeners;
+mod node_model;
 pub mod protocol;
 mod pubsub;
 mod remote;
 mod room;
+pub mod room_model;
 mod room_service;
 pub mod scripts;
 pub mod specifications;
@@ -154,27 +156,29 @@ use stanza::{limit, xep_0115_caps};
 use state::{lazy_box, stored};
 
 pub use administration::archived::{ArchiveIds, ArchivedMessage, first_log_id_at};
-pub use administration::{keystore, registry, submission};
+pub use administration::{OPERATION_NODES, STANDARD_NODES, keystore, registry, submission};
+pub use any_entity::{AnyEntity, EntityKinds};
 pub use archive::{FullTextFilter, fold_for_search};
+pub use delivery::{InboundDispatch, InboundQueue};
 pub use domains::{
     ArchiveRetention, DomainRecord, DomainRole, DomainState, DomainTable, HostProfile, HostRules,
     OPERATOR_TENANT, RemovalStep, RoomCreators, ServedDomain, UploadLimits, VirtualHost, catalog, erasure,
 };
+pub use hosts::InboundRoute;
 pub use hosts::{
     ComponentConfig, ComponentPrivileges, DelegationTable, FederationConfig, HostService, Hosts, IqAccess,
     NamespaceDelegation, NodeLimits, PresenceAccess, PublicHttpConfig, RouteTarget, ServicesByHost,
     UserLimits,
 };
-pub use kinds::AnyEntity;
-pub use pubsub::model::options::check_node_option_range;
+pub use hosts::{IceServer, IceServers};
+pub use kinds::KINDS;
+pub use node_model::options::check_node_option_range;
 pub use pubsub::node::ServiceNode;
 pub use pubsub::service::NodeService;
-pub use remote::{InboundDispatch, InboundQueue, InboundRoute, RemoteDomain};
-pub use room::{
-    OWN_FIELDS as OWN_ROOM_FIELDS, Room, affiliation_query, collection as room_collection, is_room_member,
-};
+pub use remote::RemoteDomain;
+pub use room::Room;
 pub use room_service::RoomService;
 pub use stanza::xep_0004_forms;
 pub use stanza::xep_0452_mentions::mentioning_message;
-pub use user::{IceServer, IceServers, UploadCleanup, User, invitation_uri};
-pub use xep_0115_caps::server_caps;
+pub use user::User;
+pub use user::server_caps;

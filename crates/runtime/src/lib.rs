@@ -66,6 +66,6 @@ pub use socket::MovableSocket;
 pub use start::{ClusterMembership, KeyDeriver, Runtime, RuntimeHandle, RuntimeShared, RuntimeStartError};
 pub use stentor_cluster::SessionEndReason;
 pub use stentor_cluster::arbiter::{ArbiterReport, ToMember};
-pub use stentor_entities::admin_tasks::invitation_id;
+pub use stentor_entities::account_model::invitations::invitation_id;
 pub use stentor_entities::scripts::ScriptHook;
 pub use stentor_entities::{InboundQueue, protocol};

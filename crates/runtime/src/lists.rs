@@ -55,9 +55,9 @@ impl RuntimeHandle {
 
 #[cfg(test)]
 mod tests {
-    use stentor_entities::room_collection::OCCUPANTS;
-    use stentor_entities::user::SUSPENDED;
-    use stentor_entities::user::collection::ONLINE;
+    use stentor_entities::account_model::SUSPENDED;
+    use stentor_entities::account_model::collection::ONLINE;
+    use stentor_entities::room_model::collection::OCCUPANTS;
     use stentor_store::PreloadReason;
 
     #[test]

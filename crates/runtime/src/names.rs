@@ -2,7 +2,9 @@
 
 use crate::start::RuntimeHandle;
 use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::user::{reserved_lookalikes_query, reserved_name_query, reserved_names};
+use stentor_entities::account_model::invitations::{
+    reserved_lookalikes_query, reserved_name_query, reserved_names,
+};
 use stentor_store::{OwnerList, StoreError, skeleton_digest};
 use stentor_xmpp::BareJid;
 

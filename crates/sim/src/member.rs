@@ -16,7 +16,7 @@ use stentor_engine::{
     LaneScheduler, MemberId, RoutingTable, WriteBatch,
 };
 use stentor_entities::{
-    ArchiveRetention, HostProfile, Hosts, InboundDispatch, InboundQueue, UserLimits, VirtualHost,
+    ArchiveRetention, HostProfile, Hosts, InboundDispatch, InboundQueue, KINDS, UserLimits, VirtualHost,
 };
 use stentor_store::{LaneId, reject_orphans};
 
@@ -90,7 +90,7 @@ impl SimMember {
             push_resume_seconds: 2 * sim.plan.resume_seconds,
             ..UserLimits::default()
         };
-        let mut hosts = Hosts::new(vec![host], limits, "0", sim.time().unix);
+        let mut hosts = Hosts::new(&KINDS, vec![host], limits, "0", sim.time().unix);
         hosts.injected_bugs = injected_bugs;
         hosts.broadcast_batch_max = 2;
         hosts.relay_subscriptions_max = if sim.is_shared() { 4 } else { 1 };

@@ -9,12 +9,12 @@ use crate::context::{MemberEvent, SimContext, SimMessageId};
 use serde_json::Value;
 use std::sync::Arc;
 use stentor_engine::{EntityEvent, EntityKey, QueryResult, StoreQuery};
+use stentor_entities::account_model::collection::STATE;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use stentor_entities::scripts::{
     CompiledScript, HookCall, Script, ScriptAction, ScriptHook, ScriptManifest, ScriptValue, WebRequest,
 };
-use stentor_entities::user::collection::STATE;
 use stentor_xmpp::{IqType, Stanza};
 
 pub(crate) use workers::{ScriptWorkers, action_queues, host_key};

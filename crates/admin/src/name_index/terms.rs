@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use stentor_entities::account_profile::ProfileSummary;
+use stentor_entities::account_model::profile::ProfileSummary;
 use stentor_entities::fold_for_search;
 use stentor_xmpp::BareJid;
 

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
 use stentor_entities::protocol::accounts::{AccountRooms, ListAccountGroups, ListAccountRooms};
-use stentor_entities::{affiliation_query, is_room_member};
+use stentor_entities::room_model::{affiliation_query, is_room_member};
 use stentor_xmpp::BareJid;
 
 use super::contacts::AddressEntry;

@@ -6,7 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entities::HostRules;
-use stentor_entities::admin_tasks::room_defaults;
+use stentor_entities::room_model::room_defaults;
 
 use super::room_settings::{SettingAssignment, changes};
 use crate::cli::table;

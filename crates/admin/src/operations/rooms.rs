@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::rooms::CreateRoom;
-use stentor_entities::room_collection::OCCUPANTS;
+use stentor_entities::room_model::collection::OCCUPANTS;
 use stentor_entities::xep_0004_forms::SubmittedForm;
 
 use clap::Args;

@@ -184,8 +184,9 @@ impl Operation for Import {
         if let (EntityKey::User(_), Some(renewal)) = (&key, &mut batch.renewal)
             && renewal.replaced.contains(&TransferRecordKind::Nodes)
         {
-            let rows = context.read(key.clone(), stored::nodes_queries()).await?;
-            renewal.records = stored::parse_node_records(&rows).ok_or_else(ControlError::failed)?;
+            let kinds = context.hosts().kinds;
+            let rows = context.read(key.clone(), stored::nodes_queries(kinds)).await?;
+            renewal.records = stored::parse_node_records(kinds, &rows).ok_or_else(ControlError::failed)?;
         }
         let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
         let request = request.ok_or_else(|| ControlError::bad_request("the batch is not valid JSON"))?;
@@ -455,14 +456,15 @@ impl Operation for Export {
             // This stores which messages were delivered.
             context.send_command(key.jid(), EntityCommand::Flush).await?;
         }
+        let kinds = context.hosts().kinds;
         let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
         while page.pieces.is_empty()
             && page.unreadable.is_empty()
             && page.omitted.is_empty()
             && let Some(cursor) = &page.next
         {
-            let rows = context.administration.read(key.clone(), export_queries(&key, cursor)).await;
-            page = export_page(&key, cursor, &rows).ok_or_else(ControlError::failed)?;
+            let rows = context.administration.read(key.clone(), export_queries(kinds, &key, cursor)).await;
+            page = export_page(kinds, &key, cursor, &rows).ok_or_else(ControlError::failed)?;
         }
         Ok(json!(page))
     }

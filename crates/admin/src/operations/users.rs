@@ -1,7 +1,7 @@
 //! `stentor user`: creates, changes and removes accounts.
 
 use std::time::Instant;
-use stentor_entities::account_status::{SelfRemovalError, check_self_removal};
+use stentor_entities::account_model::status::{SelfRemovalError, check_self_removal};
 use stentor_entities::protocol::accounts;
 
 use clap::Args;

@@ -19,9 +19,6 @@ use stentor_engine::EntityCommand;
 use stentor_xml::Element;
 use stentor_xmpp::{IqType, Stanza};
 
-pub use crate::room::{check_room_settings, room_defaults};
-pub use crate::user::{invitation_id, invitation_probe};
-
 /// An operator's command to an account, a host or a room.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

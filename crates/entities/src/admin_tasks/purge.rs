@@ -4,11 +4,11 @@
 //! records show whether an account or a room has to be loaded and sent a command.
 
 use crate::Hosts;
+use crate::account_model::collection::ROSTER;
 use crate::delivery::entry::contact;
 use crate::delivery::{SEEN, first_id_at};
-use crate::room::SUBSCRIBER_PREFIX;
-use crate::room::collection::{AFFILIATIONS, OCCUPANTS, ROOM};
-use crate::user::collection::ROSTER;
+use crate::room_model::SUBSCRIBER_PREFIX;
+use crate::room_model::collection::{AFFILIATIONS, OCCUPANTS, ROOM};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};

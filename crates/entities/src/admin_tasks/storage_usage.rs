@@ -1,8 +1,8 @@
 //! Measures the storage usage of an account or a room. The store keeps no totals, so its rows are read in batches.
 
-use crate::pubsub::model::item::ITEMS;
-use crate::room::collection::AFFILIATIONS;
-use crate::user::collection::ROSTER;
+use crate::account_model::collection::ROSTER;
+use crate::node_model::item::ITEMS;
+use crate::room_model::collection::AFFILIATIONS;
 use stentor_engine::{Collection, EntityKey, LogId, QueryResult, StoreQuery};
 
 /// Rows that are read at once.

@@ -4,7 +4,7 @@ use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD, aliases};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::first_id_at;
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
-use crate::{protocol, room, user};
+use crate::{account_model, protocol, room_model};
 use stentor_engine::{EntityKey, LogId, LogRow, StoreQuery, StoredRecord};
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -38,9 +38,9 @@ impl ArchiveIds {
     /// The query for the key with which the archive's ids are encrypted.
     pub fn query(owner: &EntityKey) -> StoreQuery {
         let collection = if matches!(owner, EntityKey::Room(_)) {
-            room::collection::ROOM
+            room_model::collection::ROOM
         } else {
-            user::collection::STATE
+            account_model::collection::STATE
         };
         StoreQuery::Record { collection, key: ID_KEY_RECORD.into() }
     }

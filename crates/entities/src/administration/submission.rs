@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use stentor_engine::{Collection, CommandReply, Effects, EntityCommand, Now, Precondition, StoreWrite};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError};
 
-pub use crate::pubsub::node::{node_created_at, node_creation_query};
+pub use crate::node_model::records::{node_created_at, node_creation_query};
 
 /// The receipts of an entity, each under a digest of its idempotency key.
 pub const RECEIPTS: Collection = Collection("receipts");

@@ -17,6 +17,7 @@ mod dedup;
 pub(crate) mod entry;
 mod forward_history;
 mod ids;
+mod inbound_queue;
 mod inbound_streams;
 mod outbox;
 mod unsettled;
@@ -24,6 +25,7 @@ mod unsettled;
 pub(crate) use dedup::{DedupKey, SENT, exchange_key};
 pub(crate) use forward_history::{SEEN, eviction_threshold};
 pub(crate) use ids::{first_id_at, id_timestamp};
+pub use inbound_queue::{InboundDispatch, InboundQueue};
 pub(crate) use outbox::{HeldForward, OutgoingMessage, RETRY_TIMER, SettleUrgency, SettledEntry};
 
 use crate::lazy_box::LazyBox;

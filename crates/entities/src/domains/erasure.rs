@@ -5,14 +5,14 @@
 //! nothing.
 
 use super::VirtualHost;
+use crate::account_model::REMOVED;
 use crate::delivery::SEEN;
 use crate::directory::{LISTINGS, PUBLIC_LISTINGS};
 use crate::groups::{self, GROUP_RECORDS, MEMBERS, PENDING_GROUPS};
+use crate::node_model::records::{NODE_COUNTS, USER_RELATIONS};
+use crate::node_model::{address, shards};
 use crate::protocol::operators::EraseEntity;
 use crate::protocol::{InternalElement, json};
-use crate::pubsub::model::address;
-use crate::pubsub::service::{NODE_COUNTS, USER_RELATIONS, shards};
-use crate::user::REMOVED;
 use crate::{Hosts, stored};
 use stentor_engine::{Collection, CommandReply, Effects, EntityCommand, EntityKey};
 use stentor_xmpp::{BareJid, Stanza};

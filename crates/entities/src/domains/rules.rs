@@ -15,7 +15,7 @@ pub struct HostRules {
     v: u8,
     /// The domain of the host, or [`HostRules::ALL`].
     pub host: String,
-    /// See [`crate::admin_tasks::room_defaults`]. Only a host has them.
+    /// See [`crate::room_model::room_defaults`]. Only a host has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub room_defaults: BTreeMap<String, String>,
     /// The message that each new account gets. Only a host has one. It needs format level 3.

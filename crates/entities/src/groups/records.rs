@@ -4,10 +4,10 @@
 //! the room last needed an update, and up to which version all of them have confirmed.
 
 use super::CONTACTS_MAX;
-use crate::room::collection::ROOM;
+use crate::account_model::CREDENTIALS;
+use crate::account_model::collection::{ACCOUNT, STATE};
+use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
-use crate::user::CREDENTIALS;
-use crate::user::collection::{ACCOUNT, STATE};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;

@@ -1,24 +1,29 @@
 //! The data that all entities of a process share: the table of domains, the limits, and facts about the program.
 
+mod arrival;
 mod by_host;
 mod caps_cache;
 mod component;
+mod ice_servers;
+mod jid_interner;
 pub(crate) mod privileged;
 mod routing;
 
+pub use arrival::InboundRoute;
 pub use by_host::{HostService, ServicesByHost};
 pub use component::{
     ComponentConfig, ComponentPrivileges, DelegationTable, IqAccess, NamespaceDelegation, PresenceAccess,
 };
+pub use ice_servers::{IceServer, IceServers};
+use jid_interner::JidInterner;
 pub use routing::RouteTarget;
 
 pub(crate) use caps_cache::NotifyInterests;
 
 use crate::protocol::push::{PushApp, PushDeviceCheck};
-use crate::pubsub::node::JidInterner;
 use crate::scripts::Script;
 use crate::webhooks::Webhook;
-use crate::{DomainRole, DomainTable, HostProfile, IceServers, VirtualHost};
+use crate::{DomainRole, DomainTable, EntityKinds, HostProfile, ServedDomain, VirtualHost};
 use caps_cache::CapsCache;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -134,6 +139,8 @@ impl PublicHttpConfig {
 /// The data that all entities of a process share.
 #[derive(Clone, Debug)]
 pub struct Hosts {
+    /// The kinds of entity.
+    pub kinds: &'static EntityKinds,
     /// The domains that are served.
     pub domains: DomainTable,
     /// The limits of each account.
@@ -194,8 +201,15 @@ pub struct Hosts {
 
 impl Hosts {
     /// Serves these hosts.
-    pub fn new(hosts: Vec<VirtualHost>, limits: UserLimits, version: &str, started: u64) -> Self {
+    pub fn new(
+        kinds: &'static EntityKinds,
+        hosts: Vec<VirtualHost>,
+        limits: UserLimits,
+        version: &str,
+        started: u64,
+    ) -> Self {
         Self {
+            kinds,
             domains: DomainTable::new(hosts),
             limits,
             nodes: NodeLimits::default(),
@@ -310,5 +324,15 @@ impl Hosts {
     /// The settings of the host with this domain, if it is served here.
     pub fn get(&self, domain: &str) -> Option<&Arc<HostProfile>> {
         Some(self.domains.host(domain)?.profile)
+    }
+
+    /// The host whose upload service has this domain, and the port with the files.
+    pub(crate) fn uploads(&self, domain: &str) -> Option<(ServedDomain<'_>, &PublicHttpConfig)> {
+        self.domains.host_by_upload_domain(domain).zip(self.web.as_ref())
+    }
+
+    /// True if an upload service has this domain.
+    pub(crate) fn is_upload_service(&self, domain: &str) -> bool {
+        self.uploads(domain).is_some()
     }
 }

@@ -2,7 +2,6 @@
 //! connect, and the account to which their stanzas belong.
 
 use super::{ComponentPrivileges, Hosts, NamespaceDelegation};
-use crate::user::ProtocolFeature;
 use stentor_engine::EntityKey;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, ns};
@@ -48,12 +47,6 @@ impl Hosts {
     /// The delegated namespaces of a host.
     pub(crate) fn delegations_of(&self, host: &str) -> impl Iterator<Item = &NamespaceDelegation> {
         self.delegations.for_host(host).iter()
-    }
-
-    /// True if a component handles the requests of this specification, so that the server's own features do not count.
-    pub(crate) fn has_delegated(&self, host: &str, feature: &ProtocolFeature) -> bool {
-        let namespaces = feature.requests.iter().map(|(_, of, _)| of).chain(feature.namespaces);
-        self.delegations_of(host).any(|delegation| namespaces.clone().any(|of| **of == *delegation.namespace))
     }
 }
 

@@ -1,11 +1,10 @@
 //! Routing: finds the entity that is responsible for an address. Every entity that sends something uses it, and so does
 //! the runtime.
 
+use crate::node_model::{address, shards};
 use crate::protocol::InternalElement;
 use crate::protocol::groups::{GroupMemberRemoval, GroupRoomLoss};
-use crate::pubsub::model::address;
-use crate::pubsub::service::shards;
-use crate::user::is_for_operator;
+use crate::protocol::operators::is_for_operator;
 use crate::{DomainRole, Hosts, groups};
 use std::sync::Arc;
 use stentor_engine::{Broadcast, CommandReply, Effects, EntityEvent, EntityKey};

@@ -2,7 +2,7 @@
 
 use crate::protocol::{InternalElement, rooms};
 use crate::room::{RoomFact, RoomLifecycle, RoomListener, RoomView};
-use crate::room_service::RoomListing;
+use crate::room_model::RoomListing;
 
 /// Milliseconds after which a changed number of occupants is reported to the service.
 const COUNT_REPORT_DELAY: u64 = 10 * 60_000;

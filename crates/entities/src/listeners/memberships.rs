@@ -2,14 +2,15 @@
 //! account is removed. Otherwise, the members of an encrypted room would still encrypt for the account, and its next
 //! owner would be treated as the same person.
 
+use crate::account_model::collection::STATE;
 use crate::protocol::accounts::{AccountRooms, ListAccountRooms};
 use crate::protocol::rooms::{RoomMembershipNotice, RoomUserRemoval};
 use crate::protocol::{InternalElement, json};
+use crate::state::ListenerRecoverFn;
 use crate::stored;
-use crate::user::collection::STATE;
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, respond_with,
+    respond_with,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -17,6 +17,7 @@ pub(crate) mod scripts;
 pub(crate) mod subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
+pub(crate) mod withdrawn_mentions;
 pub(crate) mod xep_0065_proxy;
 pub(crate) mod xep_0452_mentions;
 pub(crate) mod xep_0486_avatar;
@@ -43,7 +44,7 @@ macro_rules! each_of_account {
             trace::TraceListener,
             webhooks::AccountWebhooks,
             xep_0065_proxy::BytestreamProxyListener,
-            xep_0452_mentions::AccountMentions,
+            withdrawn_mentions::AccountMentions,
         )
     };
 }

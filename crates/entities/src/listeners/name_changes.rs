@@ -1,6 +1,6 @@
 //! Notifies the server when an account's names may have changed, so that it updates its index of names.
 
-use crate::account_profile::{NICK_NODE, VCARD4_NODE};
+use crate::account_model::profile::{NICK_NODE, VCARD4_NODE};
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::NameChangeNotice;
 use crate::user::{AccountFact, AccountListener, AccountView};

@@ -3,11 +3,11 @@
 //! notice a new picture only by that. Some clients show this presence as an occupant without a name. So the room only
 //! sends it if it has a picture, or had one until now, and the configuration can turn it off.
 
-use crate::room::collection::ROOM;
-use crate::room::{IqResponse, RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomView};
-use crate::state::READS_MAX;
+use crate::room::{IqResponse, RoomFact, RoomListener, RoomRequest, RoomView};
+use crate::room_model::RoomAffiliation;
+use crate::room_model::collection::ROOM;
+use crate::state::{ListenerRecoverFn, READS_MAX};
 use crate::transfer::{ExportStage, ImportResult};
-use crate::user::ListenerRecoverFn;
 use crate::{limit, stored};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

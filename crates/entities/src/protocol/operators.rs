@@ -12,6 +12,7 @@ use crate::submission::StanzaSubmission;
 use crate::{registry, webhooks};
 use stentor_transfer::{ImportBatch, ImportProgress};
 use stentor_xml::{ElementBuilder, ElementRef};
+use stentor_xmpp::{IqType, Stanza, StanzaKind};
 
 const ADMIN_TASKS: &str = "urn:stentor:chores:1";
 const TRANSFER: &str = "urn:stentor:transfer:1";
@@ -70,4 +71,14 @@ impl<C: LedgerContent> InternalElement for LedgerRequest<C> {
     fn read(element: ElementRef<'_>) -> Option<Self> {
         Some(Self::new(FieldCodec::get("after", element)?, element.text()))
     }
+}
+
+/// The prefix of the ids of operators' requests.
+pub(crate) const OPERATOR_ID_PREFIX: &str = "operator-";
+
+/// True for the response to a request that an operator has sent in the name of an account or a host.
+pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {
+    stanza.kind() == StanzaKind::Iq
+        && matches!(stanza.iq_type(), IqType::Result | IqType::Error)
+        && stanza.id().is_some_and(|id| id.starts_with(OPERATOR_ID_PREFIX))
 }

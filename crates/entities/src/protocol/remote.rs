@@ -2,6 +2,7 @@
 
 use super::{ChildElements, TextContent};
 use stentor_engine::LogId;
+use stentor_xmpp::Stanza;
 
 elements! { "urn:stentor:remote:1";
     /// To an account: the domain can be reached again.
@@ -32,4 +33,13 @@ elements! { super::DOMAINS;
 one_of! {
     /// A request of an operator.
     pub(crate) RemoteLinkRequest: ListRemoteLinks, ConnectRemote, CloseRemoteLinks
+}
+
+/// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
+pub(crate) const PING_ID_PREFIX: &str = "s2s-ping-";
+
+/// True if a response has the id and the recipient of a ping that asks a peer to confirm stanzas.
+pub(crate) fn is_ping_response(response: &Stanza) -> bool {
+    response.id().is_some_and(|id| id.starts_with(PING_ID_PREFIX))
+        && response.to().is_some_and(|to| to.local().is_none() && to.is_bare())
 }

@@ -38,7 +38,7 @@ elements! { NS;
     /// The number of messages in a removed batch, and the range of the next batch.
     ClearedBatch = "cleared" { messages: u64, before: LogId, next: Option<LogId> }
     /// From a room to its service: how it is listed. `None` if it has ended.
-    RoomListingUpdate = "listing" { listing: Option<crate::room_service::RoomListing> = SortedJsonContent }
+    RoomListingUpdate = "listing" { listing: Option<crate::room_model::RoomListing> = SortedJsonContent }
 }
 
 /// Names the author of a message, if the recipient has an account here.

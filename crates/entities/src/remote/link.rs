@@ -323,7 +323,7 @@ impl RemoteLink {
         let is_subject = |queued_stanza: &QueuedStanza| {
             queued_stanza.is_groupchat()
                 && queued_stanza.stanza.from().is_some_and(|from| from.bare() == room.as_str())
-                && crate::room::is_subject(&queued_stanza.stanza)
+                && crate::room_model::is_subject(&queued_stanza.stanza)
         };
         kept.is_some_and(|(_, queued_stanza)| is_of(queued_stanza))
             || self.unconfirmed().any(|queued_stanza| is_of(queued_stanza) || is_subject(queued_stanza))

@@ -16,12 +16,10 @@
 //! errors go to the next entity of the domain ([`inherited`]), and no message is sent twice ([`drain`]).
 
 mod admin;
-mod arrival;
 mod component;
 mod conflicts;
 mod connections;
 mod drain;
-mod incoming;
 mod inherited;
 mod limits;
 mod link;
@@ -36,9 +34,6 @@ mod sending;
 mod superseded;
 mod watchers;
 mod xep_0288_offers;
-
-pub use arrival::InboundRoute;
-pub use incoming::{InboundDispatch, InboundQueue};
 
 use crate::protocol::InternalElement;
 use crate::protocol::occupant_session::{PresenceReceipt, RoomLogAdvance};

@@ -8,20 +8,12 @@ use super::link::{QueuedStanza, RemoteLink, RemoteLinkState};
 use super::outage::OutageKind;
 use super::peer_connection::{AckPing, PeerConnection};
 use super::{RemoteDomain, component, outcome};
+use crate::protocol::remote::PING_ID_PREFIX;
 use stentor_engine::{
     Effects, ForwardOutcome, Now, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent,
 };
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
-
-/// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
-const PING_ID_PREFIX: &str = "s2s-ping-";
-
-/// True if a response has the id and the recipient of a ping that asks a peer to confirm stanzas.
-pub(crate) fn is_ping_response(response: &Stanza) -> bool {
-    response.id().is_some_and(|id| id.starts_with(PING_ID_PREFIX))
-        && response.to().is_some_and(|to| to.local().is_none() && to.is_bare())
-}
 
 impl RemoteDomain {
     pub(super) fn on_peer_event(&mut self, now: Now, event: PeerEvent, effects: &mut Effects) {

@@ -1,6 +1,6 @@
 //! The facts that a room emits to its listeners.
 
-use super::{RoomAffiliation, RoomMessage};
+use crate::room_model::{RoomAffiliation, RoomMessage};
 use crate::webhooks::EventDraft;
 use stentor_engine::LogId;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};

@@ -1,12 +1,12 @@
 //! The trait of a room's listeners, and the room's calls to them.
 
 use super::requests::RoomRequest;
-use super::{AccessRequest, JoinTerms, Room, RoomFact, RoomSubscribers, RoomView};
+use super::{AccessRequest, Room, RoomFact, RoomSubscribers, RoomView};
 use crate::listeners::each_of_room as each;
+use crate::room_model::JoinTerms;
 use crate::stanza::response::IqResult;
-use crate::state::{FilterVerdict, matches_record_name, split_timer_token};
+use crate::state::{FilterVerdict, ListenerRecoverFn, matches_record_name, split_timer_token};
 use crate::transfer::{ExportStage, ImportResult};
-use crate::user::ListenerRecoverFn;
 use std::any::TypeId;
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_transfer::TransferRecord;

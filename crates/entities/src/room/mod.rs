@@ -26,15 +26,11 @@ mod view;
 pub(crate) use crate::stanza::response::IqResponse;
 pub(crate) use fact::RoomFact;
 pub(crate) use lifecycle::RoomLifecycle;
-pub(crate) use lifecycle::{name_query, parse_name};
 pub(crate) use listener::RoomListener;
-pub(crate) use messages::{RoomMessage, is_subject};
-pub(crate) use occupants::{JoinRequest, JoinTerms};
-pub(crate) use readers::{RoomSubscriber, RoomSubscribers, SUBSCRIBER_PREFIX};
+pub(crate) use occupants::JoinRequest;
+pub(crate) use readers::{RoomSubscriber, RoomSubscribers};
 pub(crate) use requests::RoomRequest;
-pub(crate) use rights::{
-    AccessRequest, OccupantPrivileges, OccupantRole, Participant, RoomAffiliation, check_role_change,
-};
+pub(crate) use rights::{AccessRequest, Participant};
 pub(crate) use view::RoomView;
 
 use crate::Hosts;
@@ -45,10 +41,10 @@ use crate::directory::HeldResponses;
 use crate::lazy_box::LazyBox;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::ClearRoomHistory;
+use crate::room_model::RoomConfig;
 use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
 pub(crate) use lifecycle::EXPORTED;
-pub use lifecycle::{OWN_FIELDS, check_room_settings, room_defaults};
-use lifecycle::{RoomConfig, RoomSubject};
+use lifecycle::RoomSubject;
 use messages::{
     PendingClearing, PendingRetraction, RelayedMessages, RemoteRelays, RoomAdminTask, RoomHistory,
     RoomLogState,
@@ -60,7 +56,6 @@ use occupants::{
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
 use rights::{AffiliationTable, VoiceTable};
-pub use rights::{affiliation_query, is_room_member};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::{
@@ -69,30 +64,6 @@ use stentor_engine::{
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaKind};
 use timer::RoomTimer;
-
-/// Collections of a room's records, besides those of reliable delivery.
-pub mod collection {
-    use stentor_engine::Collection;
-    /// Single records: the room itself, its configuration, its subject.
-    pub const ROOM: Collection = Collection("room");
-    /// One record for each person, or domain, with an affiliation.
-    pub const AFFILIATIONS: Collection = Collection("affiliations");
-    /// One record for each person to whom a moderator gave voice, or from whom one revoked it.
-    pub(crate) const VOICES: Collection = Collection("voices");
-    /// One record for each client in the room.
-    pub const OCCUPANTS: Collection = Collection("occupants");
-    /// One record for each of the last nicknames that have disappeared.
-    pub(crate) const LEFT: Collection = Collection("left");
-    /// A record for each client that is entering while it gets a long list, and one for each client whose server has
-    /// not acknowledged the response to its join request.
-    pub(crate) const ENTERING: Collection = Collection("entering");
-    /// One record for each other server that has not acknowledged all messages.
-    pub(crate) const READERS: Collection = Collection("readers");
-    /// One record for each nickname whose last presence another server has not acknowledged.
-    pub(crate) const UNCONFIRMED: Collection = Collection("unconfirmed");
-    /// One record for each reliable message that is sent on behalf of somebody.
-    pub(crate) const RELAYED_MESSAGES: Collection = Collection("errands");
-}
 
 /// The work that continues when a store query completes.
 enum RoomQuery {

@@ -1,15 +1,14 @@
 //! A listener's view of a room, and the actions that the listener can trigger.
 
-use super::lifecycle::{RoomConfig, RoomLifecycle};
+use super::lifecycle::RoomLifecycle;
 use super::listener::{RoomListener, listener_index};
 use super::messages::RoomHistory;
 use super::occupants::{Occupant, OccupantTable, PresenceDetails};
-use super::rights::{AffiliationRecord, AffiliationTable, RoomAffiliation};
-use super::{
-    JoinRequest, OccupantPrivileges, Participant, Room, RoomFact, RoomQuery, RoomRequest, RoomSubscribers,
-};
+use super::rights::AffiliationTable;
+use super::{JoinRequest, Participant, Room, RoomFact, RoomQuery, RoomRequest, RoomSubscribers};
 use crate::Hosts;
 use crate::delivery::ReliableDelivery;
+use crate::room_model::{AffiliationRecord, OccupantPrivileges, RoomAffiliation, RoomConfig};
 use crate::stanza::response::StanzaResult;
 use crate::state::{ListenerEffects, READS_MAX};
 use crate::webhooks::EventDraft;

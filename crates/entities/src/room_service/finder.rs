@@ -7,21 +7,18 @@
 //! If even the rarest word has more rooms than one request examines, the result is read in batches. The rooms of the
 //! head come first, and then the others in the order of the index. The last id of a page says where to continue.
 
-use super::RoomListing;
-use super::listing::localpart;
-use super::search_terms::{self, WORDS};
 use super::xep_0433_search::{ChannelSearch, result};
 use crate::directory::{
     DirectoryIndex, LISTINGS, PUBLIC_LISTINGS, parse_listings, query_after, query_between, query_by_names,
 };
+use crate::room_model::search_terms::{self, WORDS};
+use crate::room_model::{RANKED, RoomListing, localpart, rank};
 use crate::stanza::xep_0059_paging::set;
 use std::collections::{BTreeMap, HashSet};
-use stentor_engine::{Collection, StoreQuery, StoredRecord};
+use stentor_engine::{StoreQuery, StoredRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
-/// Copies of the public listings, by [`rank`].
-pub(super) const RANKED: Collection = Collection("ranked");
 /// Rooms that are examined in the requested order.
 const HEAD_MAX: usize = 500;
 /// Rooms of the index that one request examines.
@@ -30,11 +27,6 @@ const BATCH_SIZE: usize = 200;
 const TERMS_MAX: usize = 4;
 /// The first word of an id that names a position in the index. The term and the name of a record follow.
 const POSITION_PREFIX: &str = "word";
-
-/// The name of a room in [`RANKED`]. Rooms with more people come first.
-pub(super) fn rank(room: &str, listing: &RoomListing) -> String {
-    format!("{:05} {room}", 99_999_usize.saturating_sub(listing.users))
-}
 
 /// The address at the end of a record's name.
 pub(super) fn address_from_key(key: &str) -> &str {

@@ -2,12 +2,8 @@
 //! their directory entries by reliable delivery ([`listing`]).
 
 mod finder;
-mod listing;
 mod requests;
-mod search_terms;
 mod xep_0433_search;
-
-pub(crate) use listing::RoomListing;
 
 use crate::delivery::ReliableDelivery;
 use crate::directory::{
@@ -15,6 +11,7 @@ use crate::directory::{
 };
 use crate::protocol::operators::EraseEntity;
 use crate::protocol::{InternalElement, rooms};
+use crate::room_model::RoomListing;
 use crate::{Hosts, erasure};
 use requests::RoomServiceRequest;
 use std::sync::Arc;

@@ -1,10 +1,11 @@
 //! Requests to the room service: its features, its list of rooms (XEP-0045 6.2, 6.3), and searches.
 
-use super::finder::{RANKED, RoomFinder, address_from_key};
+use super::RoomService;
+use super::finder::{RoomFinder, address_from_key};
 use super::xep_0433_search::{self as search, ChannelSearch};
-use super::{RoomListing, RoomService};
 use crate::directory::{self, DirectoryPager, PUBLIC_LISTINGS, PageSource, QUEUED_MAX};
 use crate::limit;
+use crate::room_model::{RANKED, RoomListing};
 use crate::stanza::xep_0059_paging::RsmRequest;
 use crate::xep_0115_caps::with_features;
 use stentor_engine::{CommandReply, Effects, EntityEvent, QueryResult, RequestId};

@@ -3,7 +3,7 @@
 //!
 //! This file has the requests and the responses. [`super::finder`] reads the directory.
 
-use super::RoomListing;
+use crate::room_model::RoomListing;
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, parse_bool};
 use crate::stanza::xep_0059_paging::{RsmRequest, set};
 use stentor_xml::{Element, ElementBuilder};

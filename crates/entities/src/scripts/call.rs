@@ -243,7 +243,7 @@ impl HookCall {
         if let Some(xml) = result {
             element(xml)?;
         }
-        crate::room::JoinTerms::from_hook_result(&hook_result)?;
+        crate::room_model::JoinTerms::from_hook_result(&hook_result)?;
         Ok(hook_result)
     }
 

@@ -6,10 +6,10 @@
 use super::call::{self, HOST_COUNTERS, HookCall, HookEffects, HookResult, STORED_BYTES_MAX};
 use super::values::{ScriptValue, ScriptValues, TIMERS_RECORD};
 use super::{COUNTERS_MAX, QUEUE_PREFIX, Script, ScriptHook};
+use crate::account_model::SUSPENDED;
 use crate::protocol::InternalElement;
 use crate::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use crate::state::{FilterVerdict, ListenerEffects};
-use crate::user::SUSPENDED;
 use crate::webhooks::{EventDraft, WebhookEventKind};
 use crate::{Hosts, stored};
 use bytes::Bytes;
@@ -430,4 +430,16 @@ impl HookDecision {
             )
         }));
     }
+}
+
+/// The argument of the hook `event`: the data that a webhook with text would get, and the type.
+pub(crate) fn event_argument(event_draft: &EventDraft<'_>) -> Value {
+    let mut event = event_draft.data.clone();
+    if let Some(text) = &event_draft.text {
+        text.add_to(&mut event);
+    }
+    if let Some(fields) = event.as_object_mut() {
+        fields.insert("type".into(), event_draft.kind.name().into());
+    }
+    event
 }

@@ -14,7 +14,7 @@ mod json;
 mod values;
 
 pub use call::{HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, WebRequest, XHTML_IM};
-pub(crate) use chain::{HookDecision, HookInvocation, ScriptRunner, ScriptWriter};
+pub(crate) use chain::{HookDecision, HookInvocation, ScriptRunner, ScriptWriter, event_argument};
 pub use json::quote_long_integers;
 pub(crate) use values::RECORD_PREFIX;
 pub use values::ScriptValue;

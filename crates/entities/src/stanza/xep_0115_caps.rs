@@ -1,19 +1,13 @@
-//! XEP-0115 Entity Capabilities, version 1.6.0, of the server itself: for its stream features (6.3), and for requests
-//! about their meaning. `listeners/pep/xep_0115_interests.rs` handles the capabilities of clients. Not here: the legacy
-//! format.
+//! XEP-0115 Entity Capabilities, version 1.6.0: the hash of a service discovery response, for the capabilities of the
+//! server and of clients. Not here: the legacy format.
 
-use crate::HostProfile;
-use crate::user::server_info;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeSet;
 
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::ElementBuilder;
 use stentor_xmpp::ns;
-
-/// The URI that identifies the program. It is a URN and not a URL, because the project has no web site.
-const NODE: &str = "urn:uuid:0cbb7b3b-4a89-49b0-bca8-2ab87ef29f51";
 
 /// The content of an entity's service discovery.
 #[derive(Debug, Default)]
@@ -38,17 +32,6 @@ pub(crate) struct DiscoForm<'a> {
     pub form_type: &'a str,
     /// Fields without `FORM_TYPE`: names and values.
     pub fields: Vec<(&'a str, Vec<&'a str>)>,
-}
-
-/// The host's capabilities as a stream feature.
-pub fn server_caps(host: &HostProfile) -> Element {
-    let caps = ElementBuilder::new("c", ns::CAPS).attr("hash", "sha-1").attr("node", NODE);
-    caps.attr("ver", verification_string(server_info(host, |_| false))).build()
-}
-
-/// The node of requests about a host's capabilities (6.2).
-pub(crate) fn server_node(host: &HostProfile) -> String {
-    format!("{NODE}#{}", verification_string(server_info(host, |_| false)))
 }
 
 /// The verification string (5.1).

@@ -125,3 +125,6 @@ pub(crate) fn matches_record_name(record: &str, name: &str) -> bool {
 pub(crate) fn split_timer_token(token: u64) -> (u64, u64) {
     (token >> TIMER_BITS, token % (1 << TIMER_BITS))
 }
+
+/// Restores a listener's state from the value of a record.
+pub(crate) type ListenerRecoverFn<L> = fn(&mut L, &[u8]);

@@ -6,6 +6,7 @@ mod parked;
 mod pending_queries;
 pub(crate) mod stored;
 
+pub(crate) use listener_support::ListenerRecoverFn;
 pub(crate) use listener_support::{
     FilterVerdict, ListenerEffects, ListenerStates, READS_MAX, matches_record_name, split_timer_token,
 };

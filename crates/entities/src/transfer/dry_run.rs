@@ -2,7 +2,7 @@
 //! that the real one leaves out.
 
 use super::import::{ImportWarning, import_batch, owner_key};
-use crate::{HostProfile, Hosts, Room, ServiceNode, User, UserLimits, VirtualHost};
+use crate::{HostProfile, Hosts, KINDS, Room, ServiceNode, User, UserLimits, VirtualHost};
 use std::sync::Arc;
 use stentor_engine::{Effects, Entity, EntityKey, Epoch, Now};
 use stentor_transfer::{ImportBatch, TransferOwner};
@@ -38,7 +38,7 @@ impl DryRun {
             }
             TransferOwner::Node { .. } => host.nodes = domain.into(),
         }
-        Arc::new(Hosts::new(vec![host], limits, "", 0))
+        Arc::new(Hosts::new(&KINDS, vec![host], limits, "", 0))
     }
 
     /// An empty entity. `None` if the owner's address is invalid.

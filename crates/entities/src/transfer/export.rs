@@ -2,7 +2,8 @@
 
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::{protocol, pubsub, room, scripts, stored, user};
+use crate::stanza::xep_0359_stanza_ids::strip_own;
+use crate::{EntityKinds, protocol, scripts, stored};
 use stentor_engine::{
     Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoredRecord, UnsettledRanges,
 };
@@ -19,7 +20,7 @@ type RecordExporter = fn(&StoredRecord) -> Option<Vec<(u64, TransferRecord)>>;
 
 /// A kind of data that an entity exports.
 #[derive(Clone, Copy)]
-pub(crate) enum ExportStage {
+pub enum ExportStage {
     /// The records of a collection. The function returns `None` for one that cannot be read.
     Records(Collection, RecordExporter),
     /// The records of a collection that an export cannot hold. The function returns their kind, in the plural, and
@@ -28,15 +29,6 @@ pub(crate) enum ExportStage {
     /// The messages in the log. The collection has the key of their ids, and the record with this name: which messages
     /// a client has taken, or up to which one a room hides addresses.
     Log(Collection, &'static str),
-}
-
-fn stages(key: &EntityKey) -> &'static [ExportStage] {
-    match key {
-        EntityKey::User(_) => &user::EXPORTED,
-        EntityKey::Room(_) => &room::EXPORTED,
-        EntityKey::Node(_) => pubsub::node::EXPORTED,
-        EntityKey::Service(_) | EntityKey::Domain(_) => &[],
-    }
 }
 
 /// The kind of a record of an account or a room, if it is a value or a timer of a script.
@@ -50,9 +42,9 @@ pub(crate) fn stanza_text(stanza: &Stanza) -> String {
 }
 
 /// The store queries for the page at `cursor`.
-pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
+pub fn export_queries(kinds: &EntityKinds, key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery> {
     let after = cursor.after.as_deref();
-    match stages(key).get(cursor.stage) {
+    match (kinds.export_stages)(key).get(cursor.stage) {
         Some(&(ExportStage::Records(collection, _) | ExportStage::Omitted(collection, _))) => {
             vec![StoreQuery::Records { collection, after: after.map(Into::into), limit: BATCH_SIZE }]
         }
@@ -71,10 +63,12 @@ pub fn export_queries(key: &EntityKey, cursor: &ExportCursor) -> Vec<StoreQuery>
 
 /// Builds the page from the results of [`export_queries`]. `None` if the store has failed.
 pub fn export_page(
+    kinds: &EntityKinds,
     key: &EntityKey,
     cursor: &ExportCursor,
     query_result: &[QueryResult],
 ) -> Option<ExportPage> {
+    let stages = (kinds.export_stages)(key);
     let mut page = ExportPage::default();
     let mut bytes = 0;
     let mut last = None;
@@ -82,7 +76,7 @@ pub fn export_page(
         bytes += size;
         bytes - size < PAGE_BYTES
     };
-    let count = match (stages(key).get(cursor.stage)?, query_result) {
+    let count = match (stages.get(cursor.stage)?, query_result) {
         (ExportStage::Records(collection, read), [QueryResult::Records(records)]) => {
             for record in records.iter().take_while(|record| fits(record.value.len())) {
                 match read(record) {
@@ -124,7 +118,7 @@ pub fn export_page(
     page.next = match count == BATCH_SIZE as usize || bytes >= PAGE_BYTES {
         true => Some(ExportCursor { stage: cursor.stage, after: last }),
         false => Some(ExportCursor { stage: cursor.stage + 1, after: None })
-            .filter(|next| next.stage < stages(key).len()),
+            .filter(|next| next.stage < stages.len()),
     };
     Some(page)
 }
@@ -169,7 +163,7 @@ impl<'a> LogExporter<'a> {
             return None;
         }
         protocol::strip(&mut stanza).ok()?;
-        user::strip_own(&mut stanza, self.key.jid());
+        strip_own(&mut stanza, self.key.jid());
         Some(TransferRecord::Message(TransferMessage {
             id: has_id.then(|| alias.map_or_else(|| self.ids.encode(id), Into::into)),
             at,

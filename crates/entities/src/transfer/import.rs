@@ -1,7 +1,7 @@
 //! The request that carries an import batch to an entity, and the rules by which every entity stores it.
 
+use crate::node_model::{NodeRecord, address};
 use crate::protocol::{InternalElement, operators};
-use crate::pubsub::model::{NodeRecord, address};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, CommandReply, Effects, EntityCommand, EntityKey, LogId, Now};

@@ -3,7 +3,8 @@
 use crate::archive::aliases;
 use crate::delivery::entry::LogEntry;
 use crate::delivery::first_id_at;
-use crate::{ArchiveRetention, protocol, user};
+use crate::stanza::xep_0359_stanza_ids::strip_own;
+use crate::{ArchiveRetention, protocol};
 use sha1::{Digest, Sha1};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_transfer::TransferMessage;
@@ -20,7 +21,7 @@ pub(crate) fn parse_message(
     let mut stanza = stanza.ok_or("its XML, or an address in it, is invalid")?;
     // This only fails for a request.
     let _ = protocol::strip(&mut stanza);
-    user::strip_own(&mut stanza, owner);
+    strip_own(&mut stanza, owner);
     // A time in the future would put the ids of all later messages ahead.
     let at = if message.at == 0 { now.unix } else { message.at.min(now.unix) };
     if message.is_archived && archive.oldest_retained(now).is_some_and(|oldest| first_id_at(at) < oldest) {

@@ -6,16 +6,17 @@
 //!
 //! A second run renews an entity that nobody has used here: it replaces kinds of data, and appends messages.
 
+mod credentials;
 mod dry_run;
 mod export;
 mod import;
 mod messages;
 mod previous_run;
 
-pub use crate::user::parse_credentials;
+pub use credentials::parse_credentials;
 pub use dry_run::DryRun;
-pub(crate) use export::{ExportStage, omitted_script_data, stanza_text};
-pub use export::{export_page, export_queries};
+pub use export::{ExportStage, export_page, export_queries};
+pub(crate) use export::{omitted_script_data, stanza_text};
 pub(crate) use import::{
     IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, handle_request, invalid_address,
 };

@@ -1,24 +1,21 @@
 //! Reads the data that earlier runs of an import have stored. No entity is loaded for that.
 
-use super::export::ExportStage;
-use super::import::{IMPORT_RECORD, ImportState, Importer};
+use super::import::{IMPORT_RECORD, ImportState};
 use super::messages::alias_of;
 use crate::archive::aliases;
 use crate::delivery::entry::LogEntry;
-use crate::listeners::each_of_account as each;
 use crate::stored::{self, ROWS_MAX};
-use crate::user::AccountListener;
-use crate::{Room, ServiceNode, User};
+use crate::{EntityKinds, account_model, node_model, room_model};
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_transfer::ImportedOwner;
 
 /// The query for an entity's record of its import.
 pub fn import_state_query(key: &EntityKey) -> StoreQuery {
     let collection = match key {
-        EntityKey::Room(_) => Room::COLLECTION,
-        EntityKey::Node(_) => ServiceNode::COLLECTION,
-        _ => User::COLLECTION,
+        EntityKey::Room(_) => room_model::collection::ROOM,
+        EntityKey::Node(_) => node_model::records::NODE,
+        _ => account_model::collection::STATE,
     };
     StoreQuery::Record { collection, key: IMPORT_RECORD.into() }
 }
@@ -53,25 +50,19 @@ pub fn parse_offline(query_result: &[QueryResult]) -> Option<impl Iterator<Item 
     Some(query_result.iter().filter_map(|row| Some((LogEntry::alias(&row.value)?.into(), row.id.0))))
 }
 
-/// The collections that an account's listeners export, and so import. Its nodes are there.
-fn collections() -> impl Iterator<Item = Collection> {
-    let mut stages = Vec::<ExportStage>::new();
-    each!(L => stages.extend(L::EXPORTED));
-    stages.into_iter().filter_map(|stage| match stage {
-        ExportStage::Records(collection, _) | ExportStage::Log(collection, _) => Some(collection),
-        ExportStage::Omitted(..) => None,
-    })
-}
-
 /// The queries for the records of an account's nodes, which the account does not have in memory.
-pub fn nodes_queries() -> Vec<StoreQuery> {
-    collections().map(|collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX }).collect()
+pub fn nodes_queries(kinds: &EntityKinds) -> Vec<StoreQuery> {
+    let collections = (kinds.personal_collections)().into_iter();
+    collections.map(|collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX }).collect()
 }
 
 /// The collection and the name of each record in the results of `nodes_queries`.
-pub fn parse_node_records(query_result: &[QueryResult]) -> Option<Vec<(String, String)>> {
+pub fn parse_node_records(
+    kinds: &EntityKinds,
+    query_result: &[QueryResult],
+) -> Option<Vec<(String, String)>> {
     let mut names = Vec::new();
-    for (at, collection) in collections().enumerate() {
+    for (at, collection) in (kinds.personal_collections)().into_iter().enumerate() {
         let QueryResult::Records(records) = query_result.get(at)? else { return None };
         names.extend(records.iter().map(|record| (collection.0.to_owned(), record.key.to_string())));
     }

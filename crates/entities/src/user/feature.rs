@@ -134,6 +134,15 @@ impl ProtocolFeature {
             is_enabled: |_| true,
         }
     }
+
+    /// True if a component handles this specification's requests to a host, so that the server's own features do not
+    /// count.
+    pub(crate) fn is_delegated(&self, hosts: &Hosts, host: &str) -> bool {
+        let namespaces = self.requests.iter().map(|(_, of, _)| of).chain(self.namespaces);
+        hosts
+            .delegations_of(host)
+            .any(|delegation| namespaces.clone().any(|of| **of == *delegation.namespace))
+    }
 }
 
 /// The few features that see each stanza. The others then cost a message nothing.

@@ -6,21 +6,20 @@ use super::feature::IqTarget;
 use super::received::rejected;
 use super::sessions::Resource;
 use crate::lazy_box::ConstEmpty;
+use crate::protocol::operators::OPERATOR_ID_PREFIX;
 use crate::protocol::{InternalElement, IqPayload};
 use crate::user::UserContinuation;
 use std::collections::VecDeque;
 use std::fmt;
 use stentor_engine::{Effects, ForwardOutcome, Now, QueryResult, RequestId, StoreQuery};
 use stentor_xml::Element;
-use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
+use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The number of requests that may wait for the store. Some clients store all their bookmarks at once. When somebody
 /// enters a room, all occupants ask for his picture at the same time.
 const WAITING_MAX: usize = 1_024;
 /// The total size in bytes of the requests that may wait for the store.
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The prefix of the ids of operators' requests.
-const OPERATOR_ID_PREFIX: &str = "operator-";
 
 /// Where a request comes from, and so where its response goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -484,13 +483,6 @@ fn request(now: Now, origin: RequestOrigin, stanza: &Stanza) -> Option<IqRequest
     let from = stanza.from()?;
     let to_domain = stanza.to().unwrap_or(from).domain();
     Some(IqRequest { now, kind: stanza.iq_type(), from, origin, to_domain, stanza, payload })
-}
-
-/// True for the response to a request that an operator has sent in the name of an account or a host.
-pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {
-    stanza.kind() == StanzaKind::Iq
-        && matches!(stanza.iq_type(), IqType::Result | IqType::Error)
-        && stanza.id().is_some_and(|id| id.starts_with(OPERATOR_ID_PREFIX))
 }
 
 /// Refuses a `set` for data that can only be read.

@@ -8,7 +8,9 @@ use super::{AccountView, User};
 use crate::Hosts;
 use crate::listeners::each_of_account as each;
 use crate::protocol::subscriptions::RoomSubscription;
-use crate::state::{FilterVerdict, ListenerStates, matches_record_name, split_timer_token};
+use crate::state::{
+    FilterVerdict, ListenerRecoverFn, ListenerStates, matches_record_name, split_timer_token,
+};
 use crate::transfer::{ExportStage, ImportResult};
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -118,9 +120,6 @@ pub(crate) trait AccountListener: Default + Send + 'static {
 
 /// Subscriptions by the addresses of their rooms.
 pub(crate) type RoomSubscriptions = BTreeMap<Box<str>, RoomSubscription>;
-
-/// Restores a listener's state from the value of a record.
-pub(crate) type ListenerRecoverFn<L> = fn(&mut L, &[u8]);
 
 /// A client that a service can wake.
 pub(crate) struct WakeableClient<'a> {

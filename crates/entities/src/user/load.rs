@@ -1,13 +1,13 @@
 //! Loading a user, and how it responds while the store cannot be read.
 
-use super::account::{AccountMetadata, CREDENTIALS, DISABLED, DisabledRecord, REVOKED_SESSIONS};
-use super::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
+use super::account::{AccountMetadata, REVOKED_SESSIONS};
 use super::contacts::RosterItem;
 use super::messages::DELIVERED_RECORD;
-use super::sessions::SUSPENDED;
 use super::timer::{ATTACHMENT_BITS, UserTimer};
 use super::{FEATURES, User};
 use crate::Hosts;
+use crate::account_model::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
+use crate::account_model::{CREDENTIALS, DISABLED, DisabledRecord, SUSPENDED};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::{DedupKey, OutgoingMessage, SEEN, SENT};
 use crate::stored::{self, ROWS_MAX};

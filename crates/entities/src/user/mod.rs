@@ -32,12 +32,13 @@ mod timer;
 mod view;
 mod xep_0227_transfer;
 
+use crate::account_model::DisabledRecord;
 use crate::archive::{ArchiveExpiry, ArchiveIdCipher};
 use crate::delivery::{ReliableDelivery, SettledEntry};
 use crate::lazy_box::LazyBox;
 use crate::state::{ListenerStates, ParkedStanzas, PendingQueries};
 use crate::{HostProfile, Hosts};
-use account::{AccountMetadata, DisabledRecord, PasswordChange};
+use account::{AccountMetadata, PasswordChange};
 use contacts::{Blocklist, OnlineRecords, PendingPresenceResync, PreauthTokens, RecentUnavailable, Roster};
 use iq::{PendingIqs, SuspendedIq};
 use load::EndedStream;
@@ -48,57 +49,27 @@ use sessions::ReattachState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
-    self as engine, Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, InjectedBugs,
-    Now, QueryResult, RetireReason, SessionHandover, SessionKey, StoreQuery, StreamId, ToSession,
+    self as engine, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, InjectedBugs, Now,
+    QueryResult, RetireReason, SessionHandover, SessionKey, StoreQuery, StreamId, ToSession,
 };
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
-pub(crate) use account::REMOVED;
-pub use account::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, GUEST_CREDENTIALS, PASSWORD_WAS_RESET, invitation_id,
-    invitation_probe, invitation_uri, is_name_reserved, is_new_password, is_suspension, removed_name,
-    reserved_lookalikes_query, reserved_name_query, reserved_names,
-};
 pub(crate) use contacts::{SharedContacts, bare_presence};
 pub(crate) use fact::{AccountFact, FilterStage};
 pub(crate) use feature::IqTarget;
 pub use feature::ProtocolFeature;
 pub(crate) use features::FEATURES;
-pub(crate) use iq::{
-    HandlerResponse, HandlerResult, IqRequest, RequestOrigin, is_for_operator, require_get, respond_with,
-};
+pub(crate) use iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, require_get, respond_with};
 pub(crate) use listener::{
-    AccountListener, ListenerRecoverFn, RoomSubscriptions, WakeableClient, features as listeners_features,
+    AccountListener, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
-pub(crate) use messages::{add_stanza_id, is_marker, strip_forged, strip_own};
+pub(crate) use messages::is_marker;
 pub(crate) use reach::named_author;
 pub(crate) use received::FilterStep;
-pub(crate) use remote::changes_subscription;
-pub(crate) use services::server_info;
-pub use services::{IceServer, IceServers, OPERATION_NODES, ROLE, STANDARD_NODES, UploadCleanup};
+pub use services::server_caps;
 pub(crate) use sessions::Resource;
-pub use sessions::SUSPENDED;
 pub(crate) use view::{AccountView, and_then, exclusive, query_then};
-pub(crate) use xep_0227_transfer::EXPORTED;
-pub use xep_0227_transfer::parse_credentials;
-
-/// Collections of a user's records, besides those of reliable delivery.
-pub mod collection {
-    use super::Collection;
-    /// One record, [`super::CREDENTIALS`]. Without it there is no account.
-    pub const ACCOUNT: Collection = Collection("account");
-    /// One record for each contact.
-    pub const ROSTER: Collection = Collection("roster");
-    /// One record for each stream: the number of handled stanzas, if the log does not show it.
-    pub const STREAMS: Collection = Collection("streams");
-    /// One record for each resource that others see. A single server has only those that are seen elsewhere.
-    pub const ONLINE: Collection = Collection("online");
-    /// One record for each installation of a client.
-    pub const CLIENTS: Collection = Collection("clients");
-    /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
-    /// others still need.
-    pub const STATE: Collection = Collection("state");
-}
+pub(crate) use xep_0227_transfer::{EXPORTED, personal_collections};
 
 /// The work that continues when a query has its result.
 enum UserContinuation {
@@ -132,7 +103,7 @@ pub struct User {
     /// In a cluster: the sessions that may not attach again.
     revoked_sessions: Option<Box<account::RevokedSessions>>,
     /// Set if an operator has given the account a role (XEP-0133). The role may have ended.
-    role: Option<Box<crate::account_status::RoleScope>>,
+    role: Option<Box<crate::account_model::status::RoleScope>>,
     /// Set if the account was imported, or is being imported.
     imported: Option<Box<crate::transfer::ImportState>>,
     /// Set once a backend has submitted a stanza with an idempotency key.

@@ -8,9 +8,9 @@ use super::User;
 use super::contacts::RosterItem;
 use super::received::{FilterStep, ReceivedStanza, rejected};
 use super::sessions::Resource;
+use crate::node_model::action_element;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
-use crate::pubsub::model::action_element;
 use stentor_engine::{Effects, ForwardOutcome, InjectedBugs};
 use stentor_xmpp::{
     IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,

@@ -3,10 +3,11 @@
 use super::User;
 use super::received::{FilterStep, ReceivedStanza};
 use crate::delivery::entry::LogEntry;
+use crate::stanza::rfc_6121_subscriptions::changes_subscription;
 use stentor_engine::{
     Effects, EntityCommand, EntityEvent, EntityKey, ForwardOutcome, InboundDelivery, Now, RequestId,
 };
-use stentor_xmpp::{MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind};
+use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaKind};
 
 /// A copy of an error without its text, and without the message that it may quote.
 fn truncate_error(error: &Stanza) -> Option<Stanza> {
@@ -15,12 +16,6 @@ fn truncate_error(error: &Stanza) -> Option<Stanza> {
     message.set_to(error.from().cloned());
     message.set_id(error.id());
     message.error_reply(error.error().map_or(StanzaCondition::UndefinedCondition, |why| why.condition).into())
-}
-
-/// True for presence that asks for a subscription, or grants or ends one.
-pub(crate) fn changes_subscription(kind: PresenceType) -> bool {
-    use PresenceType::{Subscribe, Subscribed, Unsubscribe, Unsubscribed};
-    matches!(kind, Subscribe | Subscribed | Unsubscribe | Unsubscribed)
 }
 
 impl User {

@@ -10,7 +10,7 @@ use super::received::{FilterStep, ReceivedStanza};
 use super::sessions::{ClientListenerData, Resource};
 use super::{User, UserContinuation};
 use crate::Hosts;
-use crate::account_status::AccountStatus;
+use crate::account_model::status::AccountStatus;
 use crate::archive::ArchiveIdCipher;
 use crate::delivery::ReliableDelivery;
 use crate::stanza::notification_filter::NotificationKind;

@@ -1,19 +1,19 @@
 //! XEP-0227 Portable Import/Export Format, version 1.1: the data of an account that moves, and the names that a host
 //! reserves. The crate `import` reads and writes the format itself. Each feature stores its own records.
 
-use super::account::{CREDENTIALS, DISABLED, DisabledRecord, REMOVED};
-use super::collection::{ACCOUNT, ROSTER, STATE};
 use super::contacts::{Blocklist, exported_contact};
 use super::feature::ProtocolFeature;
 use super::messages::{ArchivePreferences, DELIVERED_RECORD, Inbox, PREFERENCES};
-use super::{AccountFact, AccountListener, ROLE, Roster, User};
+use super::{AccountFact, AccountListener, Roster, User};
+use crate::account_model::collection::{ACCOUNT, ROSTER, STATE};
+use crate::account_model::{CREDENTIALS, DISABLED, DisabledRecord, REMOVED, ROLE};
 use crate::admin_tasks::reports::OMITTED_REPORTS;
 use crate::archive::ArchiveIdCipher;
 use crate::listeners::each_of_account as each;
 use crate::stored;
 use crate::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
-    omitted_script_data,
+    omitted_script_data, parse_credentials,
 };
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
@@ -53,11 +53,15 @@ pub(crate) static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
     all
 });
 
-/// The keys in the stored form of a password.
-pub fn parse_credentials(value: &[u8]) -> Option<TransferCredentials> {
-    let mut hashes: Map<String, Value> = stored::decode(value)?;
-    hashes.remove("v");
-    Some(TransferCredentials { keys: serde_json::from_value(hashes.into()).ok()?, password: None })
+/// The collections that an account's listeners export, and so import. Its nodes are there.
+pub(crate) fn personal_collections() -> Vec<Collection> {
+    let mut stages = Vec::<ExportStage>::new();
+    each!(L => stages.extend(L::EXPORTED));
+    let collections = stages.into_iter().filter_map(|stage| match stage {
+        ExportStage::Records(collection, _) | ExportStage::Log(collection, _) => Some(collection),
+        ExportStage::Omitted(..) => None,
+    });
+    collections.collect()
 }
 
 fn exported_state(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {

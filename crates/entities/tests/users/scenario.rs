@@ -150,7 +150,7 @@ impl Scenario {
     pub(crate) fn come_online(&mut self, clients: &[&str]) {
         for client in clients {
             let bare = bare(client);
-            if self.records(bare.as_str(), stentor_entities::user::collection::ACCOUNT) == 0 {
+            if self.records(bare.as_str(), stentor_entities::account_model::collection::ACCOUNT) == 0 {
                 self.account(bare.as_str());
             }
             self.connects(client);

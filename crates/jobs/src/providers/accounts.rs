@@ -1,14 +1,14 @@
 //! The accounts of a provider's users. Each change is idempotent, and is on disk when the call returns.
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_entities::account_model::{
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
+    is_new_password, is_suspension, removed_name_query,
+};
 use stentor_entities::protocol::accounts::{
     AdmitLogin, AdmitLoginResponse, CreateExternalAccount, ExpireSessions, SuspendAccount,
 };
 use stentor_entities::protocol::{InternalElement, IqPayload};
-use stentor_entities::user::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
-    is_new_password, is_suspension, removed_name,
-};
 use stentor_logins::ProviderIdentity;
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
@@ -110,7 +110,10 @@ impl ProviderRegistry {
         if stentor_xmpp::is_guest(jid) {
             return Ok(true);
         }
-        match &self.administration.read(EntityKey::User(jid.to_domain()), vec![removed_name(name)]).await[..]
+        match &self
+            .administration
+            .read(EntityKey::User(jid.to_domain()), vec![removed_name_query(name)])
+            .await[..]
         {
             [removed @ QueryResult::Record(_)] => {
                 let host = self.administration.hosts().get(jid.domain()).cloned();

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use stentor_engine::{
     CommandReply, CommitError, EntityCommand, EntityKey, LogId, QueryResult, StoreQuery, WriteBatch,
 };
-use stentor_entities::{ArchiveRetention, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_entities::{ArchiveRetention, HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
 use stentor_runtime::limits::{ENTITY_IDLE_TIMEOUT, VACANT_MAX};
 use stentor_runtime::{ClusterMembership, KeyDeriver, Runtime};
 use stentor_store::{
@@ -55,7 +55,7 @@ async fn runtime(fails_at: u32) -> Runtime {
 
 async fn runtime_with(backend: Box<dyn StoreBackend>, archive: ArchiveRetention) -> Runtime {
     let host = VirtualHost::new("a.example", HostProfile { archive, ..HostProfile::default() });
-    let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
+    let hosts = Arc::new(Hosts::new(&KINDS, vec![host], UserLimits::default(), "0", 0));
     let store = Store::from_backend(backend);
     let store = store.expect("the threads start");
     let key_deriver: KeyDeriver = Arc::new(|_| None);

@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use stentor_entities::{
+    ArchiveRetention, HostProfile, Hosts, IceServer, IceServers, KINDS, NodeLimits, PublicHttpConfig,
+    UploadLimits, UserLimits, VirtualHost,
+};
 
 use bytes::Bytes;
 use rustls::RootCertStore;
@@ -14,10 +18,6 @@ use stentor_config::{
     RegistrationPolicy, TlsVersion, UploadConfig, sort_chain,
 };
 use stentor_entities::protocol::push::PushApp;
-use stentor_entities::{
-    ArchiveRetention, HostProfile, Hosts, IceServer, IceServers, NodeLimits, PublicHttpConfig, UploadLimits,
-    UserLimits, VirtualHost,
-};
 use stentor_net::{AddressLimits, HostCertificate, MinTlsVersion, SessionLimits};
 use stentor_runtime::KeyDeriver;
 use stentor_upload::UploadSigningKey;
@@ -48,7 +48,7 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
     };
     let entity_hosts = config.hosts.iter().map(entity_host);
     let started = stentor_files::unix_time().as_millis() as u64;
-    let mut hosts = Hosts::new(entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
+    let mut hosts = Hosts::new(&KINDS, entity_hosts.collect(), limits, env!("CARGO_PKG_VERSION"), started);
     hosts.domains.set_profiles(
         config.profiles.iter().map(|entry| (entry.name.as_str().into(), profile(&entry.settings))),
     );

@@ -6,6 +6,7 @@ use crate::cast::{Domain, Person};
 use crate::channels::Output;
 use crate::scenario::{bare, key};
 use stentor_engine::EntityCommand;
+use stentor_entities::KINDS;
 use stentor_entities::groups::{self, GroupChange, GroupEdit, NewGroupMember};
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
@@ -85,8 +86,8 @@ impl Driver {
         let key = self.scenario.key_of(address);
         let mut next = Some(ExportCursor::default());
         while let Some(cursor) = next {
-            let rows = self.scenario.read(address, &export_queries(&key, &cursor));
-            let page = export_page(&key, &cursor, &rows).unwrap();
+            let rows = self.scenario.read(address, &export_queries(&KINDS, &key, &cursor));
+            let page = export_page(&KINDS, &key, &cursor, &rows).unwrap();
             self.outputs.push(Output::Api(serde_json::json!(page.pieces)));
             next = page.next;
         }

@@ -16,11 +16,12 @@ mod xep_0430_inbox;
 
 use crate::protocol::InternalElement;
 use crate::protocol::conversations::{ChatListRequest, RefreshChats};
+use crate::state::ListenerRecoverFn;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
 use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, ProtocolFeature, RequestOrigin, and_then, exclusive,
+    ProtocolFeature, RequestOrigin, and_then, exclusive,
 };
 use muting::{MUTED_RECORD, MutedChats};
 use records::{ChatListSummary, ReadMarker, SUMMARY};

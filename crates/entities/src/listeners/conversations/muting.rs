@@ -5,7 +5,7 @@
 
 use super::ConversationView;
 use super::rooms::room_chat_name;
-use crate::user::collection::STATE;
+use crate::account_model::collection::STATE;
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

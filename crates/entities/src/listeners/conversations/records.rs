@@ -1,10 +1,10 @@
 //! The records of the chat list. A chat and the totals are written together, so a crash counts nothing twice.
 
 use super::ConversationView;
+use crate::account_model::collection::STATE;
 use crate::protocol::conversations::ChatFolder;
 use crate::stored;
 use crate::user::AccountFact;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{Collection, QueryResult, StoreQuery};

@@ -7,7 +7,7 @@ use super::records::{ChatRecord, ReadMarker};
 use super::rooms::{EndedSubscription, room_for_chat};
 use super::transfer::ImportedChat;
 use crate::delivery::entry::LogEntry;
-use crate::pubsub::model::item;
+use crate::node_model::item;
 use crate::user::{HandlerResponse, HandlerResult, query_then};
 use std::collections::BTreeMap;
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};

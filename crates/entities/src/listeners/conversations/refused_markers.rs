@@ -3,8 +3,8 @@
 
 use super::ConversationView;
 use super::records::ReadMarker;
+use crate::account_model::collection::STATE;
 use crate::stored;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
 

@@ -10,7 +10,7 @@ use super::records::ChatRecord;
 use crate::archive::ArchiveIdCipher;
 use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use crate::protocol::subscriptions::RoomLogRange;
-use crate::room::RoomMessage;
+use crate::room_model::RoomMessage;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, LogRow, QueryResult, StoreQuery};

@@ -1,17 +1,17 @@
 //! The account's side of [groups]: it puts their members on its roster, and their rooms among its
 //! bookmarks.
 
+use crate::account_model::collection::STATE;
 use crate::groups::{self, account_created_at, account_query};
 use crate::protocol::accounts::{AddressList, ListAccountGroups};
 use crate::protocol::groups::{GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck};
 use crate::protocol::nodes::SetBookmark;
 use crate::protocol::{InternalElement, json};
+use crate::state::ListenerRecoverFn;
 use crate::stored;
-use crate::user::collection::STATE;
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
-    IqRequest, IqTarget, ListenerRecoverFn, RequestOrigin, SharedContacts, and_then, exclusive, query_then,
-    respond_with,
+    IqRequest, IqTarget, RequestOrigin, SharedContacts, and_then, exclusive, query_then, respond_with,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

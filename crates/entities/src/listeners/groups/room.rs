@@ -4,10 +4,11 @@
 use crate::groups::{self, ROOM_RECORD, RoomClaim};
 use crate::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
 use crate::protocol::{InternalElement, json};
-use crate::room::collection::ROOM;
-use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
+use crate::room::{RoomFact, RoomListener, RoomView};
+use crate::room_model::RoomAffiliation;
+use crate::room_model::collection::ROOM;
+use crate::state::ListenerRecoverFn;
 use crate::stored;
-use crate::user::ListenerRecoverFn;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::FormatLevel;

@@ -5,11 +5,11 @@
 
 use super::PepView;
 use super::relation::RosterDependentNodes;
+use crate::account_model::collection::STATE;
 use crate::lazy_box::ConstEmpty;
 use crate::protocol::nodes::PresenceInterest;
 use crate::protocol::{InternalElement, json};
 use crate::user::FilterStep;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::EntityKey;

@@ -8,10 +8,10 @@
 
 use super::{PepView, parse_node, parse_nodes, query, query_all, xep_0402_bookmarks};
 use crate::RouteTarget;
+use crate::node_model::item::{self, ItemRecord};
+use crate::node_model::{NAME_MAX, NodeRecord, event};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::LastItemsRequest;
-use crate::pubsub::model::item::{self, ItemRecord};
-use crate::pubsub::model::{NAME_MAX, NodeRecord, event};
 use crate::stanza::xep_0203_delay;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, and_then, query_then};
 use std::collections::BTreeSet;

@@ -3,20 +3,23 @@
 use super::followed::FOLLOWED_RECORD;
 use super::publish_tracker::{PublishTracker, ROUNDS_RECORD};
 use super::rights::{NodeGrants, RIGHTS_RECORD};
-use super::xep_0398_avatars::{self as avatars, AVATAR_RECORD, METADATA_NODE};
+use super::xep_0398_avatars::{self as avatars, METADATA_NODE};
 use super::{
     PepListener, PepView, ROUND_TIMER, SUSPECT_CLIENTS_TIMER, USAGE_RECORD, last_items, maintenance, read,
     relation, transfer, xep_0049_private_storage as private, xep_0054_vcard as vcard, xep_0163_pep as pep,
     xep_0292_vcard4 as vcard4, xep_0402_bookmarks as bookmarks, xep_0490_displayed as displayed,
 };
+use crate::account_model::profile::AVATAR_RECORD;
+use crate::administration::{OPERATION_NODES, STANDARD_NODES};
+use crate::node_model::item::{ItemRecord, NODES};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{GetRosterRelation, LastItemsRequest, PepMaintenance, SetBookmark};
-use crate::pubsub::model::item::{ItemRecord, NODES};
+use crate::state::ListenerRecoverFn;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
 use crate::user::{
     AccountFact, AccountListener, FilterStage, FilterStep, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, OPERATION_NODES, ProtocolFeature, STANDARD_NODES, exclusive,
+    ProtocolFeature, exclusive,
 };
 use stentor_engine::Collection;
 use stentor_transfer::TransferRecord;

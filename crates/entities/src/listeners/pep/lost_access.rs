@@ -4,7 +4,7 @@
 //! it is left to [maintenance](super::maintenance). Until then, the check of each notification keeps items private.
 
 use super::PepView;
-use crate::pubsub::model::{NodeRecord, OwnerRelation, event};
+use crate::node_model::{NodeRecord, OwnerRelation, event};
 use stentor_xmpp::{BareJid, Jid};
 
 /// A contact whose roster item is changing, and its groups before the change.

@@ -7,10 +7,10 @@
 
 use super::rights::grant_holders;
 use super::{PepUsage, PepView, parse_nodes, query_all};
+use crate::node_model::NodeRecord;
+use crate::node_model::item::{self, ITEMS};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::PepMaintenance;
-use crate::pubsub::model::NodeRecord;
-use crate::pubsub::model::item::{self, ITEMS};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, IqTarget, RequestOrigin, query_then};
 use std::collections::BTreeSet;
 use stentor_engine::{Now, QueryResult};

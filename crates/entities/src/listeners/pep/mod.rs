@@ -25,10 +25,10 @@ mod xep_0398_avatars;
 mod xep_0402_bookmarks;
 mod xep_0490_displayed;
 
+use crate::account_model::collection::STATE;
 use crate::lazy_box::LazyBox;
-use crate::pubsub::model::item::NODES;
-use crate::pubsub::model::{NAME_MAX, NodeConfig, NodeRecord, OwnerRelation, PubSubError};
-use crate::user::collection::STATE;
+use crate::node_model::item::NODES;
+use crate::node_model::{NAME_MAX, NodeConfig, NodeRecord, OwnerRelation, PubSubError};
 use crate::user::{HandlerResult, IqRequest, query_then};
 use followed::FollowedNodes;
 use lost_access::ChangingContact;

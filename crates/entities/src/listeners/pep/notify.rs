@@ -12,9 +12,9 @@
 
 use super::PepView;
 use super::xep_0115_interests::{ClientCapabilities, capabilities, wants};
+use crate::node_model::{NodeRecord, event};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::SubscribedAddresses;
-use crate::pubsub::model::{NodeRecord, event};
 use crate::user::FilterStep;
 use std::collections::HashMap;
 use stentor_engine::EntityKey;

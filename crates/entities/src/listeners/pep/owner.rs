@@ -1,8 +1,8 @@
 //! Requests of a node's owner (XEP-0060 8): to create, configure, empty and delete nodes, and to change affiliations.
 
 use super::{PepUsage, PepView, default_config, node_name, parse_node, query, with_node, xep_0402_bookmarks};
-use crate::pubsub::model::item::{self, ITEMS, NODES};
-use crate::pubsub::model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, changes, event};
+use crate::node_model::item::{self, ITEMS, NODES};
+use crate::node_model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, changes, event};
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then};
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! Publishing and retracting items (XEP-0060 7).
 
 use super::{PepView, default_config, node_name, parse_node, query, with_node, xep_0402_bookmarks};
-use crate::pubsub::model::item::{self, ITEMS, ItemRecord, check_id, serialize_payload};
-use crate::pubsub::model::{NodeHost, NodeRecord, PubSubError, event, page, publish_options};
+use crate::node_model::item::{self, ITEMS, ItemRecord, check_id, serialize_payload};
+use crate::node_model::{NodeHost, NodeRecord, PubSubError, event, page, publish_options};
 use crate::stanza::xep_0004_forms::{self as forms, SubmittedForm};
 use crate::user::{AccountFact, HandlerResponse, HandlerResult, IqRequest, query_then};
 use stentor_engine::{QueryResult, StoreQuery};

@@ -14,13 +14,13 @@
 //!   would lose all its equal readings. This timer runs only after a response, and only while the account is served.
 
 use super::PepView;
+use crate::account_model::collection::STATE;
 use crate::delivery::DedupKey;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{PublishRound, RosterGroupNames};
 use crate::state::ListenerEffects;
 use crate::stored;
 use crate::user::Resource;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use stentor_engine::Now;
 use stentor_xmpp::{IqType, Jid, Stanza, StanzaKind, ns};

@@ -2,9 +2,9 @@
 
 use super::xep_0402_bookmarks::{CURRENT, with_legacy_node};
 use super::{PepView, node_name, parse_node, parse_nodes, query, query_all, with_node};
-use crate::pubsub::model::item::{self, ItemRecord};
-use crate::pubsub::model::page::{self, ItemSelection};
-use crate::pubsub::model::{NodeHost, NodeRecord, options};
+use crate::node_model::item::{self, ItemRecord};
+use crate::node_model::page::{self, ItemSelection};
+use crate::node_model::{NodeHost, NodeRecord, options};
 use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then, require_get};
 use stentor_engine::QueryResult;

@@ -12,12 +12,12 @@
 //! two clocks, and a close decision is reported to the operator.
 
 use super::PepView;
+use crate::account_model::collection::STATE;
+use crate::node_model::{NodeRecord, PubSubError};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{GrantNotice, NodeUserRemoval};
-use crate::pubsub::model::{NodeRecord, PubSubError};
 use crate::stored;
 use crate::user::FilterStep;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::EntityKey;

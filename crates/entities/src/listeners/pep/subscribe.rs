@@ -3,7 +3,7 @@
 
 use super::last_items::{parse_last, query_last};
 use super::{PepView, node_name, with_node};
-use crate::pubsub::model::{PubSubError, event};
+use crate::node_model::{PubSubError, event};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then};
 use std::collections::BTreeSet;
 use stentor_engine::QueryResult;

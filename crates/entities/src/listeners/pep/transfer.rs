@@ -4,9 +4,10 @@ use super::{
     NODES_MAX, PepUsage, PepView, default_config, rights, xep_0049_private_storage as private,
     xep_0054_vcard as vcard, xep_0398_avatars as avatars,
 };
-use crate::pubsub::model::item::{self, ITEMS, NODES};
-use crate::pubsub::model::transfer::{describe_error, exported_item, parse_affiliation};
-use crate::pubsub::model::{NAME_MAX, NodeAffiliation, NodeConfig, NodeHost, NodeRecord};
+use crate::account_model::profile::VCARDS;
+use crate::node_model::item::{self, ITEMS, NODES};
+use crate::node_model::transfer::{describe_error, exported_item, parse_affiliation};
+use crate::node_model::{NAME_MAX, NodeAffiliation, NodeConfig, NodeHost, NodeRecord};
 use crate::transfer::{ExportStage, invalid_address};
 use stentor_engine::Collection;
 use stentor_transfer::TransferRecord;
@@ -19,7 +20,7 @@ pub(crate) const EXPORTED_NODES: ExportStage =
 pub(crate) const EXPORTED_ITEMS: ExportStage =
     ExportStage::Records(ITEMS, |record| exported_item(NodeHost::Account, record));
 /// The collections that an import fills.
-const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, vcard::VCARDS];
+const IMPORTED_COLLECTIONS: [Collection; 4] = [NODES, ITEMS, private::PRIVATE, VCARDS];
 
 impl PepView<'_> {
     /// Deletes all records of these collections. Each is named with its collection.

@@ -2,8 +2,8 @@
 //! name and namespace. Others get the same response as for an account that does not exist.
 
 use super::{PepView, xep_0402_bookmarks};
-use crate::pubsub::model::PubSubError;
-use crate::pubsub::model::item::serialize_payload;
+use crate::node_model::PubSubError;
+use crate::node_model::item::serialize_payload;
 use crate::state::ListenerEffects;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};

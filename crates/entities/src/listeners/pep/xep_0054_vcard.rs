@@ -2,12 +2,11 @@
 //! account's nodes (XEP-0398), and its text is also there as vCard4 (XEP-0292). So old and new clients see the same.
 
 use super::xep_0292_vcard4::{self, NODE};
-use super::xep_0398_avatars::{DATA_NODE, METADATA_NODE};
+use super::xep_0398_avatars::METADATA_NODE;
 use super::{PepView, owner, publish};
-pub(super) use crate::account_profile::VCARDS;
-use crate::account_profile::{REPLACED_RECORD, VCARD_RECORD};
+use crate::account_model::profile::{AVATAR_DATA_NODE as DATA_NODE, REPLACED_RECORD, VCARD_RECORD, VCARDS};
 use crate::listeners::pep;
-use crate::pubsub::model::item;
+use crate::node_model::item;
 use crate::state::ListenerEffects;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};

@@ -10,7 +10,7 @@
 
 use super::PepView;
 use crate::hosts::NotifyInterests;
-use crate::pubsub::model::event;
+use crate::node_model::event;
 use crate::user::Resource;
 use crate::xep_0115_caps::{DiscoForm, DiscoIdentity, DiscoInfo, verification_string};
 use std::collections::BTreeSet;

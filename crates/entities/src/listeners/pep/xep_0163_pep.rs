@@ -7,7 +7,7 @@
 //! 3).
 
 use super::{PepView, owner, publish, read, subscribe, xep_0292_vcard4, xep_0402_bookmarks};
-use crate::pubsub::model::{PubSubError, action_element};
+use crate::node_model::{PubSubError, action_element};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, exclusive};
 use stentor_xml::ElementRef;
 use stentor_xmpp::{IqType, StanzaCondition, ns};

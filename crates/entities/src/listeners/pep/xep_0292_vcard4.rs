@@ -6,9 +6,9 @@
 
 use super::publish::PublishRequest;
 use super::{PepView, xep_0054_vcard as old};
-use crate::account_profile::{VCARD4, VCARD4_NODE};
+use crate::account_model::profile::{VCARD4, VCARD4_NODE};
 use crate::listeners::pep;
-use crate::pubsub::model::item;
+use crate::node_model::item;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, query_then};
 use stentor_engine::{QueryResult, StoreQuery};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
@@ -84,7 +84,7 @@ const MAPPINGS: &[VCardMapping] = &[
 const TYPES: &[&str] = &["HOME", "WORK", "TEXT", "VOICE", "FAX", "CELL", "VIDEO", "PAGER"];
 
 /// Returns the store queries for the last item of the node, if `node` has one.
-pub(super) fn query_last(node: Option<&crate::pubsub::model::NodeRecord>) -> Vec<StoreQuery> {
+pub(super) fn query_last(node: Option<&crate::node_model::NodeRecord>) -> Vec<StoreQuery> {
     node.filter(|node| node.count > 0).map(|node| item::query_all(NODE, node.count)).into_iter().collect()
 }
 

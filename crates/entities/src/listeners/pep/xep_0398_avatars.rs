@@ -3,10 +3,10 @@
 //! (XEP-0153), by which rooms and old clients find it.
 
 use super::PepView;
-pub(super) use crate::account_profile::{AVATAR_DATA_NODE as DATA_NODE, AVATAR_RECORD};
+use crate::account_model::collection::STATE;
+use crate::account_model::profile::AVATAR_RECORD;
 use crate::stored;
 use crate::user::ProtocolFeature;
-use crate::user::collection::STATE;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Stanza, ns};
 

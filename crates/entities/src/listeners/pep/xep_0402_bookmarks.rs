@@ -5,8 +5,8 @@
 
 use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
+use crate::node_model::{NodeConfig, NodeRecord, PubSubError, event, item};
 use crate::protocol::nodes::SetBookmark;
-use crate::pubsub::model::{NodeConfig, NodeRecord, PubSubError, event, item};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::QueryResult;

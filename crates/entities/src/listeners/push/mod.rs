@@ -16,10 +16,12 @@ mod xep_0492_muted;
 
 use crate::protocol::push::{PushDeviceMessage, PushResponse};
 use crate::protocol::{InternalElement, IqPayload};
+use crate::stanza::xep_0359_stanza_ids::add_stanza_id;
+use crate::state::ListenerRecoverFn;
 use crate::transfer::ImportResult;
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
-    IqRequest, IqTarget, ListenerRecoverFn, ProtocolFeature, WakeableClient, add_stanza_id, respond_with,
+    IqRequest, IqTarget, ProtocolFeature, WakeableClient, respond_with,
 };
 use std::collections::BTreeMap;
 use stentor_engine::StoredRecord;

@@ -8,10 +8,11 @@
 
 use super::PushView;
 use super::notification::{Notification, WakeTrigger};
+use crate::account_model::SUSPENDED;
+use crate::account_model::collection::STATE;
 use crate::stanza::notification_filter::sender_ids;
 use crate::stored;
-use crate::user::collection::STATE;
-use crate::user::{Resource, SUSPENDED};
+use crate::user::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::{FormatLevel, StreamId};

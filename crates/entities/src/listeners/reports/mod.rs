@@ -5,6 +5,7 @@ mod xep_0377_reports;
 
 pub(crate) use nicknames::ReportAuthorResolver;
 
+use crate::Hosts;
 use crate::admin_tasks::reports::{self, UserReport};
 use crate::admin_tasks::{self, AdminCommand};
 use crate::protocol::InternalElement;
@@ -13,7 +14,7 @@ use crate::user::{
     IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
 use stentor_engine::{EntityKey, FormatLevel, QueryResult};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{BareJid, FullJid, Stanza};
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
 const REPORTS_PER_HOUR_MAX: u32 = 100;
@@ -53,7 +54,7 @@ impl AccountListener for AbuseReportListener {
         for (collection, name, value) in report.records() {
             host.out.put(collection, name, value);
         }
-        if let Some(room) = nicknames::room_to_query(host.hosts(), host.jid(), &report) {
+        if let Some(room) = room_to_query(host.hosts(), host.jid(), &report) {
             let query = report.to_command(&room);
             host.out.relay(EntityKey::Room(room), query);
         }
@@ -120,4 +121,11 @@ impl AbuseReportView<'_> {
             false => self.out.relay(target, message),
         }
     }
+}
+
+/// The room that knows the author of a report, if that has none yet.
+pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
+    let room = FullJid::parse(&report.reported).ok()?.to_bare();
+    let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
+    (is_own && report.author.is_none() && hosts.level >= FormatLevel::V3).then_some(room)
 }

@@ -1,20 +1,12 @@
 //! Finds the person behind a reported nickname. The host passes the report to the room, which sends it back with the
 //! author. Only the host's own rooms do so, since another tenant's operators must not learn who is there.
 
-use crate::Hosts;
 use crate::admin_tasks::reports::UserReport;
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::InternalElement;
 use crate::room::{RoomListener, RoomView};
-use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
-
-/// The room that knows the author of a report, if that has none yet.
-pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
-    let room = FullJid::parse(&report.reported).ok()?.to_bare();
-    let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
-    (is_own && report.author.is_none() && hosts.level >= FormatLevel::V3).then_some(room)
-}
+use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The room listener that fills in the author of a report.
 #[derive(Default)]

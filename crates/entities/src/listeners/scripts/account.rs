@@ -1,6 +1,6 @@
 //! The hooks of an account. A host runs `register`, and the `login` of guests.
 
-use super::event_argument;
+use crate::account_model::collection::STATE;
 use crate::protocol::InternalElement;
 use crate::protocol::scripts::{
     ClaimsRequest, LoginCheck, LoginClaims, RegistrationCheck, ScriptHookRequest, ScriptServiceRequest,
@@ -8,13 +8,13 @@ use crate::protocol::scripts::{
 };
 use crate::scripts::{
     HookDecision, HookInvocation, RECORD_PREFIX, Script, ScriptHook, ScriptRunner, ScriptWriter,
+    event_argument,
 };
-use crate::state::FilterVerdict;
+use crate::state::{FilterVerdict, ListenerRecoverFn};
 use crate::stored;
-use crate::user::collection::STATE;
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
-    IqRequest, IqTarget, ListenerRecoverFn, RequestOrigin,
+    IqRequest, IqTarget, RequestOrigin,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;

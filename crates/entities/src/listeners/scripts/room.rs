@@ -1,16 +1,16 @@
 //! The hooks of a room.
 
-use super::event_argument;
 use crate::protocol::InternalElement;
 use crate::protocol::scripts::{LoginClaims, ScriptServiceResponse};
-use crate::room::collection::ROOM;
-use crate::room::{AccessRequest, JoinTerms, RoomFact, RoomListener, RoomView};
+use crate::room::{AccessRequest, RoomFact, RoomListener, RoomView};
+use crate::room_model::JoinTerms;
+use crate::room_model::collection::ROOM;
 use crate::scripts::{
     HookDecision, HookInvocation, RECORD_PREFIX, Script, ScriptHook, ScriptRunner, ScriptWriter,
+    event_argument,
 };
-use crate::state::FilterVerdict;
+use crate::state::{FilterVerdict, ListenerRecoverFn};
 use crate::stored;
-use crate::user::ListenerRecoverFn;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_xmpp::{Jid, Stanza};

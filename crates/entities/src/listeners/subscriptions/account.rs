@@ -1,20 +1,19 @@
 //! The account's side: it stores its subscriptions, and handles the notices of their rooms.
 
 use super::delivery::SubscriptionPage;
-use super::mucsub::{self, MucSubNode};
+use crate::account_model::collection::STATE;
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
     RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap,
     TransientEventMarker,
 };
 use crate::protocol::{InternalElement, IqPayload};
-use crate::room::RoomMessage;
+use crate::room_model::RoomMessage;
+use crate::stanza::mucsub::{self, MucSubNode};
 use crate::stanza::xep_0045_status::codes;
+use crate::state::ListenerRecoverFn;
 use crate::stored;
-use crate::user::collection::STATE;
-use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, ListenerRecoverFn, RoomSubscriptions,
-};
+use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
 use std::collections::BTreeSet;
 use stentor_engine::{
     EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,

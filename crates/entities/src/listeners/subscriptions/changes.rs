@@ -1,15 +1,16 @@
 //! A room begins and ends subscriptions, and notifies their accounts.
 
-use super::mucsub::{self, MucSubNode};
 use super::room::RoomMucSubView;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
     RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
     SubscriptionActor,
 };
-use crate::room::collection::ROOM;
-use crate::room::{RoomLifecycle, RoomSubscriber, SUBSCRIBER_PREFIX};
+use crate::room::{RoomLifecycle, RoomSubscriber};
+use crate::room_model::SUBSCRIBER_PREFIX;
+use crate::room_model::collection::ROOM;
 use crate::scripts::ScriptHook;
+use crate::stanza::mucsub::{self, MucSubNode};
 use crate::{limit, stored};
 use stentor_engine::{EntityKey, FormatLevel, LogId};
 use stentor_xml::ElementBuilder;

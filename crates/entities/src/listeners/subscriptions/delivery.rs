@@ -5,10 +5,10 @@
 //! enters the room gets wrapped messages up to the start of its occupant session. From there the cursor follows that.
 
 use super::account::{AccountMucSubView, entries_query};
-use super::mucsub::{self, MucSubNode};
 use super::received::ReceivedRanges;
 use crate::protocol::subscriptions::RoomLogRange;
-use crate::room::RoomMessage;
+use crate::room_model::RoomMessage;
+use crate::stanza::mucsub::{self, MucSubNode};
 use crate::stanza::xep_0203_delay;
 use crate::user::Resource;
 use stentor_engine::{LogId, QueryResult, RoomCursors};

@@ -1,11 +1,12 @@
 //! Subscriptions that follow affiliations: the setting that subscribes a room's members, and the loss of access.
 
 use super::changes::ChangeNotice;
-use super::mucsub::MucSubNode;
 use super::room::RoomMucSubView;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::PendingMember;
-use crate::room::{RoomAffiliation, RoomLifecycle};
+use crate::room::RoomLifecycle;
+use crate::room_model::RoomAffiliation;
+use crate::stanza::mucsub::MucSubNode;
 use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition};
 

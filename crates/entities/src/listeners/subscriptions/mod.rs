@@ -6,7 +6,6 @@ mod account;
 mod changes;
 mod delivery;
 mod members;
-mod mucsub;
 mod received;
 mod requests;
 mod room;

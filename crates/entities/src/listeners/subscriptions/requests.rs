@@ -1,11 +1,12 @@
 //! The requests of MucSub to a room: subscribe, unsubscribe, and list the subscribers.
 
 use super::changes::ChangeNotice;
-use super::mucsub;
 use super::room::RoomMucSubView;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::PendingSubscription;
-use crate::room::{JoinRequest, OccupantRole, RoomAffiliation, check_role_change};
+use crate::room::JoinRequest;
+use crate::room_model::{OccupantRole, RoomAffiliation, check_role_change};
+use crate::stanza::mucsub;
 use crate::stanza::response::{IqResponse, IqResult, reply_to};
 use crate::transfer::stanza_text;
 use stentor_xml::{Element, ElementBuilder};

@@ -2,23 +2,21 @@
 //! while later, the room polls each account with the end of its log, until the account has confirmed that.
 
 use super::changes::ChangeNotice;
-use super::mucsub::{self, MucSubNode};
 use super::transfer;
 use crate::protocol::InternalElement;
 use crate::protocol::subscriptions::{
     DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
     RoomLogTailNotice, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
 };
-use crate::room::collection::ROOM;
-use crate::room::{
-    RoomAffiliation, RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView,
-    SUBSCRIBER_PREFIX,
-};
+use crate::room::{RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView};
+use crate::room_model::collection::ROOM;
+use crate::room_model::{RoomAffiliation, SUBSCRIBER_PREFIX};
+use crate::stanza::mucsub::{self, MucSubNode};
 use crate::stanza::response::IqResult;
 use crate::stanza::xep_0045_status::{absent, with_codes};
+use crate::state::ListenerRecoverFn;
 use crate::stored;
 use crate::transfer::{ExportStage, ImportResult};
-use crate::user::ListenerRecoverFn;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, LogId};

@@ -1,9 +1,10 @@
 //! The export and the import of a room's subscribers. An imported subscription begins at the end of the room's log.
 
 use super::changes::ChangeNotice;
-use super::mucsub;
 use super::room::RoomMucSubView;
-use crate::room::{RoomSubscriber, SUBSCRIBER_PREFIX};
+use crate::room::RoomSubscriber;
+use crate::room_model::SUBSCRIBER_PREFIX;
+use crate::stanza::mucsub;
 use crate::stored;
 use crate::transfer::{ImportResult, invalid_address};
 use stentor_engine::StoredRecord;

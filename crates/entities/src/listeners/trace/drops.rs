@@ -2,9 +2,9 @@
 //! record can explain them later.
 
 use super::AccountTraceView;
+use crate::account_model::collection::STATE;
 use crate::admin_tasks::trace::{DeliveryState, TraceDirection, TraceEvent};
 use crate::stored;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Jid, Stanza};

@@ -8,10 +8,11 @@ use crate::admin_tasks::trace::{
 };
 use crate::admin_tasks::{self, AdminCommand};
 use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::state::ListenerRecoverFn;
 use crate::stored::{self, ROWS_MAX};
 use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
-    ListenerRecoverFn, exclusive, query_then,
+    exclusive, query_then,
 };
 use drops::{DROPS_RECORD, RecentDrops};
 use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};

@@ -4,9 +4,8 @@ use super::lost_clients::{POSITIONS_RECORD, RoomPositions};
 use crate::Hosts;
 use crate::admin_tasks::reports::UserReport;
 use crate::delivery::entry::EntryDirection;
-use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, ListenerRecoverFn, is_marker,
-};
+use crate::state::ListenerRecoverFn;
+use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, is_marker};
 use crate::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use serde_json::json;
 use stentor_engine::LogId;

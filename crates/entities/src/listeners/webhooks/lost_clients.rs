@@ -8,13 +8,12 @@
 //! of another server, the account itself has the messages (`user/rooms/journal.rs`).
 
 use super::account::AccountWebhooksView;
-use super::room::RoomWebhooks;
+use crate::account_model::collection::STATE;
 use crate::protocol::InternalElement;
 use crate::protocol::operators::{MissedMessages, MissedMessagesRequest};
-use crate::room::{RoomView, is_subject};
+use crate::room_model::is_subject;
 use crate::stored;
 use crate::user::Resource;
-use crate::user::collection::STATE;
 use crate::webhooks::WebhookEventKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -190,37 +189,6 @@ impl AccountWebhooksView<'_> {
             if self.status().check_active().is_ok() && !self.is_from_blocked(&message) {
                 self.emit_room_offline_event(&message);
             }
-        }
-        true
-    }
-}
-
-impl RoomView<'_, RoomWebhooks> {
-    /// Returns the messages that a lost client may have missed to its account. Returns false for other stanzas.
-    pub(super) fn handle_missed_request(&mut self, stanza: &Stanza) -> bool {
-        let Some((request, from)) = MissedMessagesRequest::from_stanza(stanza).zip(stanza.from()) else {
-            return false;
-        };
-        let Some(position) = self.position_of(&request.id) else { return true };
-        if self.check_access(&from.to_bare()).is_err() {
-            return true;
-        }
-        let first = if request.is_inclusive { position } else { position.next() };
-        if self.history().has_evicted_since(first) {
-            self.out.limit_reached(
-                "A client that was disconnected by a crash has missed more messages than the room's history holds. \
-                 No room.message.offline event is sent for the older messages.",
-            );
-        }
-        let messages = self.history().since(first).map(|message| &message.stanza);
-        let of_others =
-            messages.filter(|message| message.from().and_then(Jid::resource) != Some(request.nick.as_str()));
-        let all: Vec<String> =
-            of_others.map(|message| String::from_utf8_lossy(&message.to_bytes()).into_owned()).collect();
-        if !all.is_empty() {
-            let account = from.to_bare();
-            let response = MissedMessages { all }.to_message(self.jid(), &account);
-            self.post([(EntityKey::User(account), response)]);
         }
         true
     }

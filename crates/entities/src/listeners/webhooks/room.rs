@@ -1,11 +1,15 @@
 //! The events of a room for webhooks.
 
-use crate::room::{RoomAffiliation, RoomFact, RoomListener, RoomView};
+use crate::protocol::InternalElement;
+use crate::protocol::operators::{MissedMessages, MissedMessagesRequest};
+use crate::room::{RoomFact, RoomListener, RoomView};
+use crate::room_model::RoomAffiliation;
 use crate::stanza::notification_filter::message_notification_kind;
 use crate::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use serde_json::json;
 use std::collections::HashSet;
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_engine::EntityKey;
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// Bytes of the addresses in one event. More absent members make several events.
 const ABSENT_BYTES_MAX: usize = 24 * 1024;
@@ -93,5 +97,36 @@ impl RoomView<'_, RoomWebhooks> {
             }
         }
         batches
+    }
+}
+
+impl RoomView<'_, RoomWebhooks> {
+    /// Returns the messages that a lost client may have missed to its account. Returns false for other stanzas.
+    pub(super) fn handle_missed_request(&mut self, stanza: &Stanza) -> bool {
+        let Some((request, from)) = MissedMessagesRequest::from_stanza(stanza).zip(stanza.from()) else {
+            return false;
+        };
+        let Some(position) = self.position_of(&request.id) else { return true };
+        if self.check_access(&from.to_bare()).is_err() {
+            return true;
+        }
+        let first = if request.is_inclusive { position } else { position.next() };
+        if self.history().has_evicted_since(first) {
+            self.out.limit_reached(
+                "A client that was disconnected by a crash has missed more messages than the room's history holds. \
+                 No room.message.offline event is sent for the older messages.",
+            );
+        }
+        let messages = self.history().since(first).map(|message| &message.stanza);
+        let of_others =
+            messages.filter(|message| message.from().and_then(Jid::resource) != Some(request.nick.as_str()));
+        let all: Vec<String> =
+            of_others.map(|message| String::from_utf8_lossy(&message.to_bytes()).into_owned()).collect();
+        if !all.is_empty() {
+            let account = from.to_bare();
+            let response = MissedMessages { all }.to_message(self.jid(), &account);
+            self.post([(EntityKey::User(account), response)]);
+        }
+        true
     }
 }

@@ -3,9 +3,9 @@
 //! and reports later changes by itself.
 
 use super::ServiceNode;
+use crate::node_model::{AccessModel, NodeAffiliation, NodeConfig, OwnerRelation};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{self, RosterRelations, WatchRosterRelations, WatchedContact};
-use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeConfig, OwnerRelation};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza};

@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
-use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeRecord, PubSubError, changes};
+use crate::node_model::{AccessModel, NodeAffiliation, NodeRecord, PubSubError, changes};
 use crate::stanza::response::{IqResponse, IqResult};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};

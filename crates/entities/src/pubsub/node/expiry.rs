@@ -4,7 +4,8 @@
 //! The node does it before each event, so nobody gets an expired item. It has a timer only if an item expires soon,
 //! because a timer loads the node. In any case, it asks its service to wake it, which also holds after a restart.
 
-use super::{NODE, ServiceNode, timer};
+use super::{ServiceNode, timer};
+use crate::node_model::records::NODE;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::WakeTimeChange;
 use crate::stored;

@@ -1,7 +1,7 @@
 //! The items of a node without their payloads, by position and by id.
 
 use crate::delivery::DedupKey;
-use crate::pubsub::model::item::ItemRecord;
+use crate::node_model::item::ItemRecord;
 use std::collections::{BTreeMap, HashMap};
 
 /// An item without its payload.

@@ -2,23 +2,21 @@
 
 use super::expiry::DUE_RECORD;
 use super::items::{ItemHeader, ItemIndex};
-use super::{NODE, SUBSCRIBERS, ServiceNode};
+use super::{SUBSCRIBERS, ServiceNode};
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::{OutgoingMessage, SEEN};
+use crate::node_model::item::{self, ITEMS, ItemRecord};
+use crate::node_model::options::ITEMS_MAX;
+use crate::node_model::records::{CREATION_RECORD, NODE, NodeCreationRecord};
+use crate::node_model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, address, event};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::RelaySubscriberUpdates;
-use crate::pubsub::model::item::{self, ITEMS, ItemRecord};
-use crate::pubsub::model::options::ITEMS_MAX;
-use crate::pubsub::model::{NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, address, event};
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{IMPORT_RECORD, ImportState, Importer};
-use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_xmpp::BareJid;
 
-/// The name of the [`NodeCreationRecord`].
-const CREATION_RECORD: &str = "founded";
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
 /// Senders whose reliable messages are remembered.
@@ -36,30 +34,6 @@ const DEFAULTS: &[(&str, &str)] = &[
 /// The default configuration of a node.
 pub(crate) fn default_config() -> NodeConfig {
     NodeConfig::for_host(NodeHost::Service, DEFAULTS)
-}
-
-/// The record of the node's creation.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct NodeCreationRecord {
-    v: u8,
-    /// When, milliseconds since 1970 UTC.
-    pub at: u64,
-    /// The bare JID of the creator.
-    pub by: Box<str>,
-    /// False for a node from before services had shards.
-    #[serde(default)]
-    has_parts: bool,
-}
-
-/// Returns the store query for the creation of a service's node.
-pub fn node_creation_query() -> StoreQuery {
-    StoreQuery::Record { collection: NODE, key: CREATION_RECORD.into() }
-}
-
-/// Parses the result of [`node_creation_query`]: milliseconds since 1970 UTC. `None` if the node does not exist.
-pub fn node_created_at(query_result: &[QueryResult]) -> Option<u64> {
-    let [QueryResult::Record(Some(record))] = query_result else { return None };
-    stored::decode::<NodeCreationRecord>(&record.value).map(|creation| creation.at)
 }
 
 /// The store queries before the first event.
@@ -159,7 +133,7 @@ impl ServiceNode {
     /// Makes the node exist as it is in memory, and has it listed. `by` is its creator.
     pub(super) fn finish_creation(&mut self, now: Now, by: &str, effects: &mut Effects) {
         self.delivery.begin_at(now.unix);
-        let record = NodeCreationRecord { v: 1, at: now.unix, by: by.into(), has_parts: true };
+        let record = NodeCreationRecord::new(now.unix, by);
         self.has_shards = true;
         effects.put(NODE, CREATION_RECORD, serde_json::json!(record).to_string());
         self.creation = Some(record);

@@ -15,7 +15,6 @@ mod dedup;
 mod expiry;
 mod grants;
 mod items;
-mod jid_interner;
 mod last_item;
 mod load;
 mod notify;
@@ -37,10 +36,10 @@ mod subscribe;
 mod subscribers;
 mod transfer;
 
-use super::model::{NodeAffiliation, NodeRecord, address};
-use super::service::shards;
 use crate::delivery::{RETRY_TIMER, ReliableDelivery};
 use crate::directory::HeldResponses;
+use crate::node_model::records::NodeCreationRecord;
+use crate::node_model::{NodeAffiliation, NodeRecord, address, shards};
 use crate::protocol::nodes::{self, NodeUserRemoval, WakeNode};
 use crate::protocol::operators::DirectRequest;
 use crate::protocol::{InternalElement, IqPayload};
@@ -52,7 +51,6 @@ use expiry::NodeExpiry;
 use grants::RecoveredReports;
 use items::ItemIndex;
 use last_item::WaitingLastItems;
-use load::NodeCreationRecord;
 use paced_forwards::PacedForwards;
 use rate_limit::PublishRateLimiter;
 use read::NodeQuery;
@@ -67,15 +65,11 @@ use stentor_engine::{
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 use subscribers::SubscriptionTable;
 
-pub(crate) use jid_interner::JidInterner;
 pub(crate) use load::default_config;
-pub use load::{node_created_at, node_creation_query};
 pub(crate) use relay::NodeRelay;
 pub(crate) use subscribers::default_options;
 pub(crate) use transfer::EXPORTED;
 
-/// Single records: the creation of the node, the node itself, the time at which it is woken, and its import.
-const NODE: Collection = Collection("node");
 /// One record for each subscription, by the subscribed address.
 const SUBSCRIBERS: Collection = Collection("subscribers");
 

@@ -6,14 +6,13 @@ use super::pacer::IN_FLIGHT_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use crate::UserLimits;
+use crate::node_model::{AccessModel, PubSubError, address, event, shards};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{
     self, NodeListingUpdate, NodeUserRights, NodeUserUpdates, RelayFanout, RelaySubscriberUpdates,
     ServiceShardTag,
 };
 use crate::protocol::rooms::MessageAuthor;
-use crate::pubsub::model::{AccessModel, PubSubError, address, event};
-use crate::pubsub::service::shards;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, Now};
 use stentor_xml::{Element, ElementBuilder};

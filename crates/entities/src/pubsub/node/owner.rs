@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
-use crate::pubsub::model::{NodeConfig, NodeHost, PubSubError, event, roster_groups};
+use crate::node_model::{NodeConfig, NodeHost, PubSubError, event, roster_groups};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use std::collections::BTreeSet;

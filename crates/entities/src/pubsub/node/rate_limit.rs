@@ -1,6 +1,6 @@
 //! Limits how often a person publishes at a node.
 
-use crate::pubsub::model::PubSubError;
+use crate::node_model::PubSubError;
 use std::collections::HashMap;
 use stentor_engine::Now;
 use stentor_xmpp::BareJid;

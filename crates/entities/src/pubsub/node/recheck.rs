@@ -2,7 +2,7 @@
 //! publication that follows a restriction would reach the subscribers that the restriction excludes.
 
 use super::{ServiceNode, timer};
-use crate::pubsub::model::PubSubError;
+use crate::node_model::PubSubError;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{BareJid, Stanza};

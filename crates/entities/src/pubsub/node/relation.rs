@@ -3,9 +3,9 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
+use crate::node_model::{AccessModel, OwnerRelation, PubSubError};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{self, GetRosterRelation};
-use crate::pubsub::model::{AccessModel, OwnerRelation, PubSubError};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError};

@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::relation::RequesterRelation;
-use crate::pubsub::model::{AccessModel, NodeAffiliation, NodeHost, PubSubError, action_element};
+use crate::node_model::{AccessModel, NodeAffiliation, NodeHost, PubSubError, action_element};
 use crate::pubsub::service::names_node;
 use crate::stanza::response::{IqResponse, IqResult, reply_to};
 use crate::stanza::xep_0004_forms::SubmittedForm;

@@ -2,8 +2,8 @@
 //! them.
 
 use super::{ServiceNode, timer};
-use crate::pubsub::model::action_element;
-use crate::pubsub::model::item::ItemRecord;
+use crate::node_model::action_element;
+use crate::node_model::item::ItemRecord;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_xmpp::{Jid, Stanza};

@@ -2,7 +2,7 @@
 
 use super::ServiceNode;
 use super::requests::NodeRequest;
-use crate::pubsub::model::PubSubError;
+use crate::node_model::PubSubError;
 use crate::stanza::response::IqResponse;
 use crate::submission::StanzaSubmission;
 use stentor_engine::{CommandReply, Effects, Now};

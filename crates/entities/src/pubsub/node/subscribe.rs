@@ -3,7 +3,7 @@
 use super::ServiceNode;
 use super::requests::NodeRequest;
 use super::subscribers::{NodeSubscription, default_options, with_gap_notice};
-use crate::pubsub::model::{AccessModel, NodeAffiliation, PubSubError, event};
+use crate::node_model::{AccessModel, NodeAffiliation, PubSubError, event};
 use crate::pubsub::service::{AUTHORIZATION, command_stage, command_warning};
 use crate::stanza::response::{IqResponse, IqResult, StanzaResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};

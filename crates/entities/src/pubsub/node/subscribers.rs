@@ -2,10 +2,10 @@
 //! [`relay_address`](super::relay) have a second one there.
 
 use super::SUBSCRIBERS;
+use crate::node_model::{PubSubError, address};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{RelaySubscriberUpdate, RelaySubscriberUpdates};
 use crate::protocol::rooms::MessageAuthor;
-use crate::pubsub::model::{PubSubError, address};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};

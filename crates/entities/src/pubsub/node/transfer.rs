@@ -2,10 +2,11 @@
 
 use super::items::ItemHeader;
 use super::subscribers::NodeSubscription;
-use super::{NODE, SUBSCRIBERS, ServiceNode, default_config};
-use crate::pubsub::model::item::{self, ITEMS};
-use crate::pubsub::model::transfer::{describe_error, exported_item, parse_affiliation};
-use crate::pubsub::model::{NodeConfig, NodeHost, NodeRecord};
+use super::{SUBSCRIBERS, ServiceNode, default_config};
+use crate::node_model::item::{self, ITEMS};
+use crate::node_model::records::NODE;
+use crate::node_model::transfer::{describe_error, exported_item, parse_affiliation};
+use crate::node_model::{NodeConfig, NodeHost, NodeRecord};
 use crate::stored;
 use crate::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,

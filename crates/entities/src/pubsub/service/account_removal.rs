@@ -2,16 +2,16 @@
 //! about it. If somebody responds to a notification with an error, the node that sent it gets the error.
 //!
 //! A removal is a reliable message. The service stores a record for each of the person's nodes that it knows, and
-//! forwards the message to the person's [shard](super::shards). The shard does the same, and confirms the message. Both
+//! forwards the message to the person's [shard](crate::node_model::shards). The shard does the same, and confirms the message. Both
 //! retry their requests to these nodes until each has reported that the person has no relation with it.
 
 use super::requests::NodeServiceRequest;
 use super::user_relations::{self, split};
 use super::{NodeService, ServiceQuery, timer};
 use crate::directory::{QUEUED_MAX, query_after};
+use crate::node_model::event;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::NodeUserRemoval;
-use crate::pubsub::model::event;
 use stentor_engine::{
     Collection, Effects, EntityEvent, ForwardOutcome, ForwardedStanza, Now, QueryResult, StoreQuery,
     StoredRecord,

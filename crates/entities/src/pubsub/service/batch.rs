@@ -3,14 +3,14 @@
 //! The first query reads the listings that the batch touches, and the counts of the creators that it names. The
 //! listings may name further creators. Then a second query reads their counts.
 
-use super::creation::{CreateNodeRequest, CreatorNodeCounts, NODE_COUNTS};
+use super::creation::{CreateNodeRequest, CreatorNodeCounts};
 use super::reports::NodeListing;
-use super::user_relations::{self, USER_RELATIONS};
-use super::{NodeService, ServiceQuery};
+use super::{NodeService, ServiceQuery, user_relations};
 use crate::directory::{self, LISTINGS};
+use crate::node_model::address;
+use crate::node_model::records::{NODE_COUNTS, USER_RELATIONS};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::{NodeUserRemoval, NodeUserUpdates, WakeTimeChange};
-use crate::pubsub::model::address;
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, ForwardOutcome, ForwardedStanza, Now, QueryResult, StoredRecord};
 use stentor_xmpp::Stanza;

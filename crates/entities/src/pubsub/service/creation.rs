@@ -6,18 +6,17 @@
 use super::NodeService;
 use super::requests::names_node;
 use crate::directory::QUEUED_MAX;
-use crate::pubsub::model::{NodeHost, PubSubError, action_element, address};
+use crate::node_model::records::NODE_COUNTS;
+use crate::node_model::{NodeHost, PubSubError, action_element, address};
 use crate::pubsub::node::default_config;
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use stentor_engine::{Collection, Effects, EntityEvent, EntityKey, Now, StoredRecord};
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now, StoredRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
-/// One record for each creator, with the number of the nodes.
-pub(crate) const NODE_COUNTS: Collection = Collection("created");
 /// Bytes of a name that is sure to fit into a node's address. Names of lower-case letters and digits can be longer.
 const NAME_BYTES_MAX: usize = 341;
 /// Milliseconds that the service waits for a node that is being created.

@@ -11,21 +11,21 @@ mod expiry;
 mod pending;
 pub(crate) mod reports;
 mod requests;
-pub(crate) mod shards;
 mod user_relations;
 
 use crate::delivery::ReliableDelivery;
 use crate::directory::{self, BUILD_TIMER, DirectoryIndex, DirectoryQuery, ReportQueue, RequestQueue};
+use crate::node_model::records::USER_RELATIONS;
+use crate::node_model::shards;
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::NodeUserRemoval;
 use crate::protocol::operators::EraseEntity;
 use crate::{Hosts, erasure};
 use account_removal::RemovalSweep;
 use batch::ServiceBatch;
-pub(crate) use creation::NODE_COUNTS;
 use creation::PendingCreations;
 use expiry::ExpiryScheduler;
-pub(crate) use pending::{AUTHORIZATION, command_stage, command_warning, is_command};
+pub(crate) use pending::{AUTHORIZATION, command_stage, command_warning};
 use requests::NodeServiceRequest;
 pub(crate) use requests::names_node;
 use std::sync::Arc;
@@ -34,7 +34,6 @@ use stentor_engine::{
     ForwardedStanza, InjectedBugs, LogAppend, LogId, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
-pub(crate) use user_relations::USER_RELATIONS;
 
 /// The store queries for the service's own work.
 #[derive(Debug)]

@@ -4,7 +4,8 @@
 
 use super::NodeService;
 use super::user_relations::{UserRelations, owned_nodes};
-use crate::pubsub::model::{PubSubError, address};
+use crate::node_model::address::{GET_PENDING, is_command};
+use crate::node_model::{PubSubError, address};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::stanza::xep_0059_paging::{count_fitting, entry_size};
@@ -13,15 +14,8 @@ use stentor_engine::{Effects, EntityEvent, EntityKey};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
-/// The node name of the command.
-const GET_PENDING: &str = "http://jabber.org/protocol/pubsub#get-pending";
 /// The type of the form with which an owner approves a subscription.
 pub(crate) const AUTHORIZATION: &str = "http://jabber.org/protocol/pubsub#subscribe_authorization";
-
-/// True if this name in a service discovery request means the service's commands, and not a node.
-pub(crate) fn is_command(name: &str) -> bool {
-    matches!(name, ns::COMMANDS | GET_PENDING)
-}
 
 /// The response to service discovery about the service's commands (XEP-0050 2.2, 2.3).
 pub(super) fn command_disco(payload: &Element, service: &str) -> Option<Element> {

@@ -3,13 +3,14 @@
 
 use super::NodeService;
 use super::account_removal::FanOutNotice;
-use super::pending::{command_disco, is_command};
+use super::pending::command_disco;
 use super::reports::NodeListing;
 use super::user_relations::RelationLookup;
 use crate::directory::{self, DirectoryPager, PageSource, QUEUED_MAX};
+use crate::node_model::address::is_command;
+use crate::node_model::{NodeHost, PubSubError, action_element, address, roster_groups};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::ServiceShardTag;
-use crate::pubsub::model::{NodeHost, PubSubError, action_element, address, roster_groups};
 use crate::pubsub::node::{default_config, default_options};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0059_paging::{RsmRequest, entry_size};

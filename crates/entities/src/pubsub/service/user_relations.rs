@@ -1,23 +1,22 @@
 //! The affiliations and subscriptions of one person at all nodes of a service (XEP-0060 5.6, 5.7). They are read from
-//! the store for each request, by the person's [shard](super::shards).
+//! the store for each request, by the person's [shard](crate::node_model::shards).
 
 use super::reports::RelationRecord;
 use super::requests::NodeServiceRequest;
-use super::{NodeService, pending, shards};
+use super::{NodeService, pending};
 use crate::directory::query_between;
+use crate::node_model::records::USER_RELATIONS;
+use crate::node_model::{action_element, shards};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::LegacyRelations;
-use crate::pubsub::model::action_element;
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0059_paging::{self as paging, RsmRequest, entry_size};
 use crate::stored;
 use std::collections::BTreeMap;
-use stentor_engine::{Collection, Effects, EntityEvent, StoreQuery, StoredRecord as Row};
+use stentor_engine::{Effects, EntityEvent, StoreQuery, StoredRecord as Row};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, ns};
 
-/// One record for each pair of a person and a node.
-pub(crate) const USER_RELATIONS: Collection = Collection("people");
 /// Nodes in one response.
 const PAGE_MAX: usize = 1_000;
 /// Separates person and node in a key. XML cannot contain this character, so no name does. It sorts before all

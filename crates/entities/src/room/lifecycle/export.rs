@@ -1,12 +1,11 @@
 //! The export of a room.
 
 use super::RoomSubject;
-use super::config::RoomConfig;
 use crate::listeners::each_of_room as each;
 use crate::room::RoomListener;
-use crate::room::collection::{AFFILIATIONS, ROOM, VOICES};
 use crate::room::occupants::HATS_RECORD;
-use crate::room::rights::AffiliationRecord;
+use crate::room_model::collection::{AFFILIATIONS, ROOM, VOICES};
+use crate::room_model::{AffiliationRecord, RoomConfig};
 use crate::stored;
 use crate::transfer::{ExportStage, omitted_script_data};
 use std::sync::LazyLock;

@@ -1,6 +1,5 @@
 //! Creating, loading and ending a room.
 
-use super::config::RoomConfig;
 use super::records::{NonAnonymousSince, RoomRecord};
 use super::stage::{RoomLifecycle, RoomTombstone};
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
@@ -10,14 +9,15 @@ use crate::lazy_box::LazyBox;
 use crate::protocol::IqPayload;
 use crate::protocol::operators::DirectRequest;
 use crate::protocol::rooms::CreateRoom;
-use crate::room::collection::{
-    AFFILIATIONS, ENTERING, LEFT, OCCUPANTS, READERS, RELAYED_MESSAGES, ROOM, UNCONFIRMED, VOICES,
-};
 use crate::room::messages::{LOAD_BATCH_SIZE, RoomHistory, RoomLogState};
 use crate::room::occupants::{HATS_RECORD, OccupantIdKey};
 use crate::room::readers::{CatchUpReads, RemoteReaders, UnreportedEntries};
-use crate::room::rights::{AffiliationRecord, AffiliationTable, RoomAffiliation, VoiceTable};
+use crate::room::rights::{AffiliationTable, VoiceTable};
 use crate::room::{Room, RoomFact, RoomTimer};
+use crate::room_model::collection::{
+    AFFILIATIONS, ENTERING, LEFT, OCCUPANTS, READERS, RELAYED_MESSAGES, ROOM, UNCONFIRMED, VOICES,
+};
+use crate::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
 use crate::stored::{self, ROWS_MAX};
 use crate::transfer::{self, IMPORT_RECORD, Importer};
 use serde::Serialize;

@@ -1,11 +1,13 @@
 //! Requests of owners: the configuration (XEP-0045 10.1, 10.2), and the end of the room (10.9).
 
 use super::RoomLifecycle;
-use super::config::{NODE_FIELD, NODE_FIELD_LEVEL, RoomConfig, RoomConfigField};
 use crate::room::occupants::{PresenceDetails, stamp};
 use crate::room::requests::RoomRequest;
-use crate::room::rights::{RoomActor, RoomAffiliation};
+use crate::room::rights::RoomActor;
 use crate::room::{Room, RoomFact};
+use crate::room_model::{
+    NODE_FIELD, NODE_FIELD_LEVEL, RoomAffiliation, RoomConfig, RoomConfigField, default_config,
+};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, SubmittedForm};
 use crate::stanza::xep_0045_status::{absent, with_codes};
@@ -200,5 +202,17 @@ impl Room {
                 self.send_self_presence_to(&stanza, client, &PresenceDetails::default(), effects);
             }
         }
+    }
+
+    /// The configuration with which this room begins.
+    pub(crate) fn initial_config(&self, effects: &mut Effects) -> RoomConfig {
+        let host = self.hosts.domains.find(self.jid.domain());
+        let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
+            return RoomConfig::default();
+        };
+        default_config(&rules.room_defaults).unwrap_or_else(|why| {
+            effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
+            RoomConfig::default()
+        })
     }
 }

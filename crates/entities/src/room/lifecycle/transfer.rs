@@ -1,13 +1,12 @@
 //! The import of a room.
 
 use super::RoomSubject;
-use super::config::RoomConfig;
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::room::collection::ROOM;
 use crate::room::occupants::OccupantIdKey;
-use crate::room::rights::{AffiliationRecord, RoomAffiliation};
 use crate::room::{Room, RoomFact};
+use crate::room_model::collection::ROOM;
+use crate::room_model::{AffiliationRecord, NODE_FIELD_LEVEL, RoomAffiliation, RoomConfig};
 use crate::transfer::{
     ImportNotes, ImportResult, ImportState, Importer, invalid_address, parse_message, stanza_text,
 };
@@ -48,8 +47,7 @@ impl Importer for Room {
             TransferRecord::Settings { fields, .. } => {
                 self.config = RoomConfig::from_import(fields, notes);
                 if !self.config.node_uri.is_empty()
-                    && let Err(error) =
-                        self.hosts.level.require(super::config::NODE_FIELD_LEVEL, "The room's node")
+                    && let Err(error) = self.hosts.level.require(NODE_FIELD_LEVEL, "The room's node")
                 {
                     self.config.node_uri.clear();
                     notes.push(error.to_string());

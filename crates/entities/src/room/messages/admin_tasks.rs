@@ -6,8 +6,8 @@ use crate::admin_tasks::trace::{DeliveryState, TraceCommand, TraceDirection, Tra
 use crate::admin_tasks::{AdminCommand, response_payload};
 use crate::delivery::entry::LogEntry;
 use crate::protocol::InternalElement;
-use crate::room::rights::RoomAffiliation;
 use crate::room::{Room, RoomFact, RoomQuery};
+use crate::room_model::RoomAffiliation;
 use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};

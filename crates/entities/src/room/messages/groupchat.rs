@@ -1,29 +1,24 @@
 //! Messages: to all occupants (XEP-0045 7.4), the subject (8.1), and private ones (7.5).
 
 use crate::domains::closed_error;
+use crate::protocol;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::{PredecessorRemoval, RoomUserRemoval};
-use crate::room::lifecycle::{PrivateMessagePolicy, RoomLifecycle, RoomSubject};
+use crate::room::lifecycle::{RoomLifecycle, RoomSubject};
 use crate::room::occupants::stamp;
-use crate::room::rights::OccupantRole;
 use crate::room::{Participant, Room, RoomFact};
+use crate::room_model::{OccupantRole, PrivateMessagePolicy, is_subject};
+use crate::stanza::xep_0359_stanza_ids::strip_own;
 use crate::stanza::{xep_0203_delay, xep_0334_hints};
-use crate::{protocol, user};
 use stentor_engine::{Effects, EntityKey, ForwardOutcome, Now};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
-
-/// True if a message sets the subject: it has a subject, but neither a body nor a thread (8.1).
-pub(crate) fn is_subject(stanza: &Stanza) -> bool {
-    let has = |name| stanza.has_child(name, ns::CLIENT);
-    has("subject") && !has("body") && !has("thread")
-}
 
 /// Removes the elements that only the room may add to a message. With `<retracted/>`, the message would count as a
 /// tombstone, and could never be retracted.
 pub(super) fn strip_room_elements(stanza: &mut Stanza, room: &BareJid) {
     stanza.remove(|child| child.is("x", ns::MUC_USER) || child.is("retracted", ns::RETRACT));
-    user::strip_own(stanza, room);
+    strip_own(stanza, room);
 }
 
 impl Room {

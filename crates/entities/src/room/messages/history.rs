@@ -1,16 +1,10 @@
 //! The last messages of a room, from the end of its log. They are shown to clients that enter (XEP-0045 7.2.13,
 //! 7.2.14). They are kept in memory, so that the history ends exactly where live messages begin.
 
-use crate::archive::ArchiveIdCipher;
-use crate::delivery::entry::{EntryDirection, LogEntry};
-use crate::protocol::InternalElement;
-use crate::protocol::occupant_session::without_signals;
-use crate::protocol::rooms::PreviousMessageId;
-use crate::room::lifecycle::HISTORY_MAX;
+use crate::room_model::{HISTORY_MAX, RoomMessage};
 use crate::stanza::xep_0203_delay;
-use crate::user;
 use std::collections::VecDeque;
-use stentor_engine::{LogId, LogRow};
+use stentor_engine::LogId;
 use stentor_xml::ElementRef;
 use stentor_xmpp::{BareJid, Stanza, ns};
 
@@ -18,68 +12,6 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 /// occupants, and it may enter many rooms at once. The largest message does not count. Otherwise, one long message would
 /// empty the history.
 const BYTES_MAX: usize = 96 * 1024;
-
-/// A groupchat message in the room's log.
-#[derive(Clone, Debug)]
-pub(crate) struct RoomMessage {
-    pub id: LogId,
-    /// The message before it. Zero if there is none, or it is not known.
-    pub after: LogId,
-    /// Milliseconds since 1970 UTC.
-    pub at: u64,
-    /// The stanza as it is sent to occupants, without `to`.
-    pub stanza: Stanza,
-}
-
-/// A message from a room's log as clients get it, with the id that it has in the archive.
-pub(super) fn with_stanza_id(room: &BareJid, id: &str, stanza: &Stanza) -> Stanza {
-    let mut stanza = without_signals(stanza);
-    user::strip_own(&mut stanza, room);
-    user::add_stanza_id(&mut stanza, room, id);
-    stanza
-}
-
-impl RoomMessage {
-    /// The message in an entry of a room's log, and its author. `None` for other entries.
-    pub(crate) fn from_row(
-        row: &LogRow,
-        room: &BareJid,
-        cipher: &ArchiveIdCipher,
-    ) -> Option<(Self, BareJid)> {
-        let Ok(LogEntry { at, direction: EntryDirection::Groupchat(by), stanza, alias, .. }) =
-            LogEntry::parse(&row.value)
-        else {
-            return None;
-        };
-        let after = PreviousMessageId::from_stanza(&stanza).map_or(LogId(0), |id| id.id);
-        let name = alias.map_or_else(|| cipher.encode(row.id), Into::into);
-        Some((Self { id: row.id, after, at, stanza: with_stanza_id(room, &name, &stanza) }, by))
-    }
-
-    /// True if newcomers get it. A read marker or a receipt would take the place of a message that people read.
-    pub(crate) fn is_history(&self) -> bool {
-        let is_read = |namespace: &str, name: &str| match namespace {
-            ns::MARKERS | ns::RECEIPTS | ns::CHAT_STATES | ns::HINTS => false,
-            ns::STANZA_IDS | ns::OCCUPANT_ID | ns::DELAY => false,
-            _ => (namespace, name) != (ns::CLIENT, "thread"),
-        };
-        self.stanza.children().any(|child| is_read(child.namespace, child.name))
-            && !super::is_subject(&self.stanza)
-            && !self.is_retracted()
-    }
-
-    /// True if only a tombstone is left of it.
-    pub(crate) fn is_retracted(&self) -> bool {
-        self.stanza.has_child("retracted", ns::RETRACT)
-    }
-
-    /// The message as the room replays it, stamped with the time at which it was sent.
-    pub(crate) fn with_delay(&self, room: &BareJid) -> Stanza {
-        let mut stanza = self.stanza.clone();
-        xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
-        stanza
-    }
-}
 
 /// The last messages of a room, oldest first.
 #[derive(Debug, Default)]

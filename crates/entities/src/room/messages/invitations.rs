@@ -1,7 +1,8 @@
 //! Mediated invitations and declines (XEP-0045 7.8.2).
 
 use crate::room::Room;
-use crate::room::rights::{AffiliationRecord, RoomActor, RoomAffiliation};
+use crate::room::rights::RoomActor;
+use crate::room_model::{AffiliationRecord, RoomAffiliation};
 use crate::stanza::response::StanzaResult;
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use crate::{limit, protocol};

@@ -1,13 +1,13 @@
 //! The messages in a room's log. Each is stored with the id of the message before it, so a gap in the log is noticed.
 //! Without an archive, the log has only the history, and the last messages for readers that catch up.
 
-use super::history::{RoomMessage, with_stanza_id};
 use crate::ArchiveRetention;
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::protocol::InternalElement;
 use crate::protocol::occupant_session::OccupantSignal;
 use crate::protocol::rooms::PreviousMessageId;
 use crate::room::{Room, RoomFact, RoomQuery};
+use crate::room_model::{RoomMessage, is_subject, with_stanza_id};
 use crate::transfer::append_entry;
 use std::collections::VecDeque;
 use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, StoreQuery};
@@ -81,7 +81,7 @@ impl Room {
         self.page_reads.record_message(&room_message);
         self.broadcast_message(&room_message, effects);
         self.emit_fact(now, RoomFact::Logged { by, said: &room_message }, effects);
-        if room_message.is_history() || super::is_subject(&room_message.stanza) {
+        if room_message.is_history() || is_subject(&room_message.stanza) {
             let archive_id = entry.is_archived.then_some(&*name);
             self.emit_fact(now, RoomFact::Stored { by, message: &room_message.stanza, archive_id }, effects);
         }

@@ -2,7 +2,7 @@
 //! recipient rejects one, its sender gets the error, once. The sender is stored while the message is in flight.
 
 use crate::room::Room;
-use crate::room::collection::RELAYED_MESSAGES;
+use crate::room_model::collection::RELAYED_MESSAGES;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

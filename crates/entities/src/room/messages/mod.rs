@@ -16,8 +16,6 @@ mod xep_0313_archive;
 
 pub(super) use admin_tasks::RoomAdminTask;
 pub(super) use clearing::PendingClearing;
-pub(crate) use groupchat::is_subject;
-pub(crate) use history::RoomMessage;
 pub(super) use history::{HistoryRequest, RoomHistory};
 pub(super) use log::{LOAD_BATCH_SIZE, RoomLogState};
 pub(super) use message_relay::RelayedMessages;

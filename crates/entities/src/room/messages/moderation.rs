@@ -4,15 +4,14 @@
 //! notified too. The room also understands and sends the elements of XEP-0425 version 0.2.1.
 
 use super::corrections;
-use super::groupchat::is_subject;
 use crate::archive::aliases;
 use crate::delivery::entry::{EntryDirection, LogEntry};
 use crate::delivery::id_timestamp;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::{PredecessorRemoval, PreviousMessageId};
 use crate::room::requests::RoomRequest;
-use crate::room::rights::OccupantRole;
 use crate::room::{Room, RoomFact, RoomQuery};
+use crate::room_model::{OccupantRole, is_subject};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0203_delay::timestamp;
 use stentor_engine::{CommandReply, Effects, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite};

@@ -6,10 +6,10 @@
 use crate::archive::{ArchiveIdCipher, ArchiveQuery, ArchiveSource, ArchiveStep};
 use crate::delivery::entry::{EntryDirection, LogEntry, contact};
 use crate::protocol::occupant_session::without_signals;
-use crate::room::rights::OccupantRole;
 use crate::room::{Room, RoomQuery, RoomRequest, RoomTimer};
+use crate::room_model::OccupantRole;
 use crate::stanza::response::{IqResponse, IqResult};
-use crate::user::strip_own;
+use crate::stanza::xep_0359_stanza_ids::strip_own;
 use crate::{ArchiveRetention, limit};
 use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId};
 use stentor_xml::ElementBuilder;

@@ -11,8 +11,8 @@
 //! are compared. Below format level 4, a position is the time of the wall clock.
 
 use crate::protocol::occupant_session::OccupantSignal;
-use crate::room::collection::{LEFT, ROOM};
 use crate::room::{Room, RoomTimer};
+use crate::room_model::collection::{LEFT, ROOM};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

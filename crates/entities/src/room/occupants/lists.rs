@@ -8,8 +8,8 @@
 
 use super::presence::PresenceDetails;
 use super::table::Occupant;
-use crate::room::collection::ENTERING;
 use crate::room::{Room, RoomTimer};
+use crate::room_model::collection::ENTERING;
 use std::collections::HashMap;
 use stentor_engine::{Effects, EntityEvent, Now, StoredRecord};
 use stentor_xml::ElementBuilder;

@@ -1,6 +1,5 @@
 //! The occupants of a room: entering and leaving, presence, and the list of occupants.
 
-mod admission;
 mod changes;
 mod clients;
 mod ended_sessions;
@@ -20,7 +19,6 @@ mod visibility;
 mod xep_0317_hats;
 mod xep_0421_occupant_ids;
 
-pub(crate) use admission::JoinTerms;
 pub(super) use changes::RecentPresenceChanges;
 pub(super) use ended_sessions::RecentlyEndedSessions;
 pub(super) use iq_relay::{RelayedIqs, is_response};

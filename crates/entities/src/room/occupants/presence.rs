@@ -4,7 +4,7 @@ use super::table::{Occupant, OccupantClient};
 use super::xep_0421_occupant_ids::stamp;
 use crate::protocol::occupant_session::OccupantSignal;
 use crate::room::Room;
-use crate::room::rights::OccupantRole;
+use crate::room_model::OccupantRole;
 use crate::stanza::xep_0045_status::with_codes;
 use stentor_engine::{Effects, InjectedBugs, LogId};
 use stentor_xml::{Element, ElementBuilder};

@@ -4,8 +4,8 @@
 
 use super::presence::PresenceDetails;
 use crate::lazy_box::ConstEmpty;
-use crate::room::lifecycle::VISIBLE_LIMIT;
 use crate::room::{Room, RoomTimer};
+use crate::room_model::VISIBLE_LIMIT;
 use crate::stanza::xep_0045_status::absent;
 use std::collections::BTreeSet;
 use stentor_engine::Effects;

@@ -4,8 +4,8 @@
 use super::clients::{ClientsByDomain, insert_tightly};
 use super::xep_0421_occupant_ids::OccupantId;
 use crate::protocol::occupant_session::OccupantSignal;
-use crate::room::collection::OCCUPANTS;
-use crate::room::rights::OccupantRole;
+use crate::room_model::OccupantRole;
+use crate::room_model::collection::OCCUPANTS;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;

@@ -7,7 +7,7 @@
 
 use super::lists::{AfterListAction, OccupantListTransfer};
 use crate::room::Room;
-use crate::room::collection::ENTERING;
+use crate::room_model::collection::ENTERING;
 use stentor_engine::{Effects, EntityKey, FormatLevel, Now, StoredRecord};
 use stentor_xmpp::{FullJid, Stanza};
 

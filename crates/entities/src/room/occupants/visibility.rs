@@ -4,9 +4,8 @@
 //! So all occupants see the same list at any time.
 
 use super::presence::PresenceDetails;
-use crate::room::lifecycle::VISIBLE_LIMIT;
-use crate::room::rights::OccupantRole;
-use crate::room::{Room, RoomConfig, RoomTimer};
+use crate::room::{Room, RoomTimer};
+use crate::room_model::{OccupantRole, RoomConfig, VISIBLE_LIMIT};
 use stentor_engine::Effects;
 
 /// The number of stanzas that are sent at once if many occupants have to be shown or hidden, for example after a

@@ -4,10 +4,10 @@
 
 use super::presence::PresenceDetails;
 use crate::lazy_box::ConstEmpty;
-use crate::room::collection::ROOM;
+use crate::room::Room;
 use crate::room::requests::RoomRequest;
-use crate::room::rights::RoomAffiliation;
-use crate::room::{Room, RoomConfig};
+use crate::room_model::collection::ROOM;
+use crate::room_model::{RoomAffiliation, RoomConfig};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use crate::{limit, stored};

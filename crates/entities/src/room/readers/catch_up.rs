@@ -3,8 +3,8 @@
 //! share one read.
 
 use crate::protocol::occupant_session::OccupantSignal;
-use crate::room::messages::RoomMessage;
 use crate::room::{Room, RoomQuery};
+use crate::room_model::RoomMessage;
 use crate::stanza::xep_0045_status::{absent, with_codes};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, EntityKey, LogId, Now, QueryResult, StoreQuery};

@@ -5,9 +5,9 @@
 use super::catch_up::{CatchUpPage, CatchUpReader};
 use crate::protocol::InternalElement;
 use crate::protocol::occupant_session::{PendingAdvance, ReaderProgress, RoomLogAdvance};
-use crate::room::collection::READERS;
-use crate::room::messages::RoomMessage;
 use crate::room::{Room, RoomTimer};
+use crate::room_model::RoomMessage;
+use crate::room_model::collection::READERS;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

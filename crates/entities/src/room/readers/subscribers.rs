@@ -5,9 +5,6 @@ use std::collections::BTreeMap;
 use stentor_engine::LogId;
 use stentor_xmpp::{BareJid, nickname_comparison_key};
 
-/// The prefix of the name of each subscriber's record, in the collection `room`.
-pub(crate) const SUBSCRIBER_PREFIX: &str = "subscriber ";
-
 /// A subscriber, as the room stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RoomSubscriber {

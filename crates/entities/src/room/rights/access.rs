@@ -5,13 +5,13 @@
 //! because the room removes them as soon as they fail one. So a message needs no check of its own.
 
 use super::RoomActor;
-use super::privileges::RoomAffiliation;
 use crate::protocol::InternalElement;
 use crate::protocol::scripts::ClaimsRequest;
 use crate::room::lifecycle::RoomLifecycle;
 use crate::room::occupants::PresenceDetails;
 use crate::room::requests::RoomRequest;
-use crate::room::{JoinTerms, Room, RoomFact};
+use crate::room::{Room, RoomFact};
+use crate::room_model::{JoinTerms, RoomAffiliation};
 use crate::scripts::ScriptHook;
 use crate::stanza::response::StanzaResult;
 use crate::{HostRules, Hosts};

@@ -1,15 +1,15 @@
 //! Administration by moderators and admins: lists by role and affiliation, and changes to them (XEP-0045 8 and 9).
 //! Either all changes of a request are made, or none.
 
-use super::affiliations::AffiliationRecord;
 use super::participants::{Participant, RoomActor};
-use super::privileges::{
-    OccupantPrivileges, OccupantRole, RoomAffiliation, check_affiliation_change, check_role_change,
-};
 use crate::limit;
 use crate::room::occupants::{AfterListAction, OccupantListTransfer, PresenceDetails};
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact};
+use crate::room_model::{
+    AffiliationRecord, OccupantPrivileges, OccupantRole, RoomAffiliation, check_affiliation_change,
+    check_role_change,
+};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use std::cmp::Ordering;

@@ -1,9 +1,10 @@
 //! An account of this server knows the rooms that store something about it, so that they forget it after its removal.
 
-use super::{AffiliationRecord, RoomActor, RoomAffiliation};
+use super::RoomActor;
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::RoomMembershipNotice;
 use crate::room::{Room, RoomFact};
+use crate::room_model::{AffiliationRecord, RoomAffiliation};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::{BareJid, Jid, Stanza};

@@ -6,13 +6,10 @@ mod affiliations;
 mod membership;
 mod notices;
 mod participants;
-mod privileges;
 mod registration;
 mod voice;
 
 pub(crate) use access::AccessRequest;
-pub(super) use affiliations::{AffiliationRecord, AffiliationTable};
-pub use affiliations::{affiliation_query, is_room_member};
+pub(super) use affiliations::AffiliationTable;
 pub(crate) use participants::{Participant, RoomActor};
-pub(crate) use privileges::{OccupantPrivileges, OccupantRole, RoomAffiliation, check_role_change};
 pub(super) use voice::VoiceTable;

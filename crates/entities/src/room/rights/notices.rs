@@ -1,9 +1,9 @@
 //! Notices to people who are not in the room: about their affiliation, and about the end of the room.
 
 use super::RoomActor;
-use super::privileges::RoomAffiliation;
 use crate::protocol::rooms::add_author;
 use crate::room::Room;
+use crate::room_model::RoomAffiliation;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};

@@ -1,8 +1,8 @@
 //! Finds the people who take part in a room, by address or by nickname. Occupants and subscribers have the same rights.
 
-use super::privileges::{OccupantPrivileges, OccupantRole, RoomAffiliation};
 use crate::room::Room;
 use crate::room::occupants::{Occupant, OccupantId};
+use crate::room_model::{OccupantPrivileges, OccupantRole, RoomAffiliation};
 use stentor_xmpp::{BareJid, FullJid, Jid, StanzaCondition};
 
 /// An occupant or a subscriber, under one nickname.

@@ -4,10 +4,9 @@
 //! this). The same applies to people whose voice a moderator has revoked. In a room with a password, only occupants
 //! can register.
 
-use super::affiliations::AffiliationRecord;
-use super::privileges::RoomAffiliation;
 use crate::room::Room;
 use crate::room::requests::RoomRequest;
+use crate::room_model::{AffiliationRecord, RoomAffiliation};
 use crate::stanza::response::{IqResponse, IqResult};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_engine::Effects;

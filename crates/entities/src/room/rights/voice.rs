@@ -3,10 +3,10 @@
 //! may take a nickname that has become free.
 
 use super::Participant;
-use super::privileges::{OccupantRole, RoomAffiliation};
 use crate::room::Room;
-use crate::room::collection::VOICES;
 use crate::room::occupants::{Occupant, PresenceDetails};
+use crate::room_model::collection::VOICES;
+use crate::room_model::{OccupantRole, RoomAffiliation};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, parse_bool};
 use crate::{limit, stored};
 use serde::{Deserialize, Serialize};

@@ -2,11 +2,11 @@
 //! its domain.
 
 use super::password_reset::RESET;
-use crate::account_status::{AccountGeneration, GENERATION};
+use crate::account_model::collection::{CLIENTS, STATE};
+use crate::account_model::status::{AccountGeneration, GENERATION};
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::GenerationEndNotice;
 use crate::stored;
-use crate::user::collection::{CLIENTS, STATE};
 use crate::user::{AccountFact, User};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, EntityKey, FormatLevel, InjectedBugs, Now, StoredRecord};
@@ -74,7 +74,7 @@ impl User {
         self.end_generation(now, effects);
     }
 
-    /// Ends the account's grants ([`crate::account_status`]). The host removes its invitations.
+    /// Ends the account's grants ([`crate::account_model::status`]). The host removes its invitations.
     fn end_generation(&mut self, now: Now, effects: &mut Effects) {
         if self.hosts.level < FormatLevel::V3 || is_guest(&self.jid) {
             return;

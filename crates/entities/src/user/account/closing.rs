@@ -8,12 +8,12 @@
 //! 3. The data that these notifications have left is erased.
 
 use super::access::AccessScope;
+use crate::account_model::collection::{ACCOUNT, ROSTER};
 use crate::domains::closed_error;
 use crate::erasure;
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::SettleRequest;
 use crate::user::User;
-use crate::user::collection::{ACCOUNT, ROSTER};
 use crate::user::contacts::Roster;
 use crate::user::messages::Inbox;
 use crate::user::received::{FilterStep, ReceivedStanza};

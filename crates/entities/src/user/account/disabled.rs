@@ -3,53 +3,15 @@
 //! state, so it survives restarts and is part of backups.
 
 use super::access::AccessScope;
-use super::external::ExternalIdentity;
-use crate::account_status::AccountStatus;
+use crate::account_model::collection::STATE;
+use crate::account_model::status::AccountStatus;
+use crate::account_model::{DISABLED, DisabledBy, DisabledRecord, ExternalIdentity};
 use crate::protocol::accounts::AccountState;
 use crate::stored;
-use crate::user::collection::STATE;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::user::{AccountFact, User};
-use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
-
-/// The key of the record, in the collection `state`. An account without it is enabled.
-pub const DISABLED: &str = "disabled";
-
-/// When and why the account was disabled.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct DisabledRecord {
-    v: u8,
-    /// Milliseconds since 1970 UTC.
-    since: u64,
-    reason: Option<Box<str>>,
-    /// `None` for an operator.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) by: Option<DisabledBy>,
-}
-
-/// The reason for which a login provider has disabled an account.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum DisabledBy {
-    /// The login provider no longer admits the person.
-    Provider,
-    /// The login provider has given the name to another person.
-    OtherPerson,
-}
-
-/// True if this record was written for a login provider, which can also lift it.
-pub fn is_suspension(value: &[u8]) -> bool {
-    DisabledRecord::recover(value).by.is_some()
-}
-
-impl DisabledRecord {
-    /// Reads the record. The account is disabled even if the record cannot be read.
-    pub(crate) fn recover(value: &[u8]) -> Self {
-        stored::decode(value).unwrap_or(Self { v: 1, since: 0, reason: None, by: None })
-    }
-}
 
 impl User {
     pub(crate) fn status(&self) -> AccountStatus {
@@ -71,7 +33,7 @@ pub(super) fn disable_by(
     effects: &mut Effects,
 ) {
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
-    let disabled = DisabledRecord { v: 1, since, reason: reason.map(Into::into), by };
+    let disabled = DisabledRecord::new(since, reason, by);
     effects.put(STATE, DISABLED, stored::encode(&disabled));
     let was_enabled = user.disabled.is_none();
     user.disabled = Some(Box::new(disabled));

@@ -1,26 +1,14 @@
 //! Operators list and revoke the invitations of a host. They name an invitation by an id, since the host does not know
 //! its token.
 
-use super::invitation_records::{self as records, InvitationIndex, StoredInvitation};
-use crate::admin_tasks::{InvitationPage, InvitationSummary};
+use crate::account_model::invitations::{self as records, InvitationIndex, StoredInvitation};
+use crate::admin_tasks::InvitationPage;
 use crate::user::admin_tasks::json_response;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation};
 use stentor_engine::QueryResult;
 
 /// The most invitations in a page, and in a command to revoke them.
 const PAGE_MAX: u32 = 1_000;
-
-impl StoredInvitation {
-    fn summary(&self) -> InvitationSummary {
-        let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
-        InvitationSummary {
-            id: self.id(),
-            name: text(&self.name),
-            contact: text(&self.contact),
-            ends: self.ends,
-        }
-    }
-}
 
 /// A page of the invitations that have not expired. Those of earlier versions are migrated first.
 pub(crate) fn list_invitations(

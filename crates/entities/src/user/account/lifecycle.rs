@@ -2,11 +2,12 @@
 
 use super::access::AccessScope;
 use super::external;
+use crate::account_model::CREDENTIALS;
+use crate::account_model::collection::{ACCOUNT, STATE};
 use crate::delivery::id_timestamp;
 use crate::protocol::IqPayload;
 use crate::protocol::operators::DirectRequest;
 use crate::transfer::{self, Importer};
-use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::contacts::SubscriptionState;
 use crate::user::{AccountFact, User};
 use bytes::Bytes;
@@ -23,9 +24,6 @@ pub(crate) struct AccountMetadata {
     /// When an earlier account with this name was removed, in milliseconds since 1970 UTC. Zero if there was none.
     pub previous_removed: u64,
 }
-
-/// The name of the only record in [`ACCOUNT`].
-pub const CREDENTIALS: &str = "credentials";
 
 impl User {
     /// Handles a command of an operator. The reply is sent after the writes of the command.

@@ -5,12 +5,12 @@
 //! The record has a hash of the token and of the account's credentials. So a backup does not reveal the token, and any
 //! change of the password invalidates the link.
 
-use super::CREDENTIALS;
+use crate::account_model::CREDENTIALS;
+use crate::account_model::collection::{ACCOUNT, STATE};
 use crate::protocol::accounts::{CheckReset, CreateReset, PasswordResetRequest, UseReset};
 use crate::protocol::json;
 use crate::stored;
 use crate::user::User;
-use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

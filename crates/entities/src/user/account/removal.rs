@@ -2,7 +2,7 @@
 //! messages in the outbox are still sent.
 
 use super::access::AccessScope;
-use crate::account_status::check_self_removal;
+use crate::account_model::status::check_self_removal;
 use crate::delivery::entry::LogEntry;
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::SelfRemovalNotice;

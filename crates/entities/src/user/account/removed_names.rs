@@ -2,31 +2,15 @@
 //! owner. So nobody can register it for `removed_name_days`. Only an operator gives it out, by `stentor user add` or by
 //! an invitation with that name. The host's own entity stores the names, beside its invitations.
 
+use crate::account_model::REMOVED;
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::{AccountRemovalNotice, GenerationEndNotice, RevokeInvitations};
 use crate::user::User;
 use crate::user::feature::IqTarget;
 use crate::user::iq::RequestOrigin;
 use crate::user::received::{FilterStep, ReceivedStanza};
-use crate::{HostProfile, stored};
-use stentor_engine::{Collection, Effects, EntityKey, Now, QueryResult, StoreQuery};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::is_guest;
-
-/// One record for each localpart.
-pub(crate) const REMOVED: Collection = Collection("removed");
-
-/// The query for the record that exists if an account with this localpart was removed.
-pub fn query(name: &str) -> StoreQuery {
-    StoreQuery::Record { collection: REMOVED, key: name.into() }
-}
-
-/// True if the result of [`query`] reserves the name at the time `unix`.
-pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>, unix: u64) -> bool {
-    let Some(QueryResult::Record(Some(record))) = result else { return false };
-    let removed =
-        stored::decode::<serde_json::Value>(&record.value).and_then(|value| value.get("at")?.as_u64());
-    removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
-}
 
 impl User {
     /// Notifies the host that this account was removed. A guest's name is never used again anyway.

@@ -3,9 +3,9 @@
 //! In a cluster, a session can miss its end: the account's member dies after the write, or cannot reach the session's
 //! member. So the account stores which sessions a revocation has spared. Any other session from before it is refused.
 
+use crate::account_model::collection::STATE;
 use crate::stored;
 use crate::user::User;
-use crate::user::collection::STATE;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, FormatLevel, SessionHandover};
 use stentor_xmpp::is_guest;

@@ -6,8 +6,8 @@
 //! The records name the senders, so they expire. Only the time for which the entity runs counts: while a server is
 //! down, its senders cannot retransmit either. A new account keeps the records as its own.
 
+use crate::account_model::SUSPENDED;
 use crate::user::User;
-use crate::user::sessions::SUSPENDED;
 use crate::user::timer::UserTimer;
 use stentor_engine::{Effects, StoreWrite};
 

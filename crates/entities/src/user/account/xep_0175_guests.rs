@@ -2,9 +2,9 @@
 //! account for as long as a client is connected or may return. Then all its data is deleted. A guest cannot reach
 //! other servers, store files, or create rooms and nodes other than its personal ones.
 
+use crate::account_model::{GUEST_CREDENTIALS, SUSPENDED};
 use crate::user::User;
 use crate::user::feature::{ProtocolFeature, StanzaDirection};
-use crate::user::sessions::SUSPENDED;
 use stentor_engine::{CommandReply, Effects, EntityKey, Now};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, is_guest, ns};
 
@@ -13,8 +13,6 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0175", "Best Practices for Use of SASL ANONYMOUS", "1.2")
 };
 
-/// The record of a guest in place of credentials. Nobody can log in with it.
-pub const GUEST_CREDENTIALS: &str = "{\"v\":1,\"guest\":true}";
 /// The name of a record that marks a guest. After a crash, it shows which guests have to be removed.
 const GUEST_RECORD: &str = "guest";
 

@@ -4,8 +4,8 @@
 //! may have an account. Before a session creates the account, it claims the invitation. The invitation is used up only
 //! when the account exists, or when its token makes somebody a contact of the inviter.
 
-use super::invitation_records::{self as records, BATCH_SIZE, InvitationIndex, StoredInvitation};
-use super::removed_names;
+use crate::account_model::invitations::{self as records, BATCH_SIZE, InvitationIndex, StoredInvitation};
+use crate::account_model::{is_name_reserved, removed_name_query};
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::{
     ClaimInvitation, CreateInvitation, GetInvitation, InvitationDetails, InvitationEndNotice,
@@ -112,7 +112,7 @@ fn query_store(request: &IqRequest<'_>, payload: InvitationRequest) -> HandlerRe
         InvitationRequest::UserInvite(_) => for_new(None, Some(request.from.bare())),
         InvitationRequest::ClaimInvitation(ClaimInvitation { token, name }) => {
             let [token, name] = [token, name].map(|text| text.as_deref().unwrap_or_default());
-            vec![StoredInvitation::query(token), reserving(Some(name)), removed_names::query(name)]
+            vec![StoredInvitation::query(token), reserving(Some(name)), removed_name_query(name)]
         }
         InvitationRequest::RevokeInvitations(RevokeInvitations { contact, name }) => {
             revoked_indexes(contact, name.as_deref()).map(|index| index.query(BATCH_SIZE)).collect()
@@ -249,7 +249,7 @@ fn claim(
     effects: &mut Effects,
 ) -> HandlerResult {
     let name = payload.name.as_deref();
-    let was_removed = removed_names::is_name_reserved(query_result.get(2), user.host.as_deref(), now);
+    let was_removed = is_name_reserved(query_result.get(2), user.host.as_deref(), now);
     if payload.token.is_none() {
         let is_taken = was_removed || is_reserved(now, name, query_result.get(1), None);
         return if is_taken { Err(StanzaCondition::Conflict.into()) } else { Ok(HandlerResponse::Empty) };

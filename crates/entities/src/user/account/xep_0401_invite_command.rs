@@ -3,6 +3,7 @@
 //!
 //! `create-account` is not implemented. It is for operators, who have `stentor invite`.
 
+use crate::account_model::invitations::invitation_uri;
 use crate::protocol::InternalElement;
 use crate::protocol::invitations::UserInvite;
 use crate::stanza::xep_0004_forms::{self as forms, FormField};
@@ -13,7 +14,6 @@ use crate::user::services::{AdHocCommand, completed};
 use core::hash::Hasher;
 use siphasher::sip128::{Hasher128, SipHasher24};
 use stentor_engine::{Effects, EntityEvent, EntityKey};
-use stentor_upload::percent_encode;
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
@@ -24,27 +24,6 @@ pub(crate) const INVITE: AdHocCommand =
 const INVITATION_TTL: u64 = 7 * 24 * 3_600 * 1_000;
 /// The type of the form with the invitation.
 const INVITATION: &str = "urn:xmpp:invite#invitation";
-
-/// The address that opens an invitation in an app (XEP-0401 4.1, 4.4). If `name` is set, the guest gets the account
-/// `name` at the host. Otherwise, the guest becomes a contact of `contact`, and can also create an account at the
-/// host if `with_account` is set. RFC 5122 2.2: names are percent-encoded.
-pub fn invitation_uri(
-    host: &str,
-    token: &str,
-    name: Option<&str>,
-    contact: Option<&str>,
-    with_account: bool,
-) -> String {
-    match (name, contact) {
-        (Some(name), _) => format!("xmpp:{}@{host}?register;preauth={token}", percent_encode(name)),
-        (None, Some(contact)) => {
-            let ibr = if with_account { ";ibr=y" } else { "" };
-            let (local, domain) = contact.split_once('@').unwrap_or(("", contact));
-            format!("xmpp:{}@{domain}?roster;preauth={token}{ibr}", percent_encode(local))
-        }
-        (None, None) => format!("xmpp:{host}?register;preauth={token}"),
-    }
-}
 
 fn invite(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let token = generate_token(user, request);

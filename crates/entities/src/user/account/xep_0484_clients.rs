@@ -4,14 +4,15 @@
 //! or all of them ([`super::disabled`]).
 
 use super::access::AccessScope;
-use super::{CREDENTIALS, disabled};
+use super::disabled;
+use crate::account_model::CREDENTIALS;
+use crate::account_model::collection::{ACCOUNT, CLIENTS};
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
     RecordBoundResource,
 };
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::user::collection::{ACCOUNT, CLIENTS};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive, respond_with};
 use crate::user::{User, sessions};

@@ -7,8 +7,8 @@
 //! So if the member dies before every contact has the notice, the next owner sends it again.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::account_model::collection::ONLINE;
 use crate::stored;
-use crate::user::collection::ONLINE;
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};

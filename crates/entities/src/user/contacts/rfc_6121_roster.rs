@@ -2,7 +2,7 @@
 
 use super::rfc_6121_subscription::SubscriptionState;
 use super::roster::RosterItem;
-use crate::user::collection::{ROSTER, STATE};
+use crate::account_model::collection::{ROSTER, STATE};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::user::{AccountFact, User};

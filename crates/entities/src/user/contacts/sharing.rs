@@ -3,7 +3,7 @@
 use super::presence_resync::AVAILABILITY_PROBE_ID;
 use super::rfc_6121_presence::bare_presence;
 use super::roster::SharedGroupEntry;
-use crate::pubsub::model::item::NODES;
+use crate::node_model::item::NODES;
 use crate::user::{AccountFact, User};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Now};

@@ -1,8 +1,8 @@
 //! XEP-0012 Last Activity, version 2.0: of an account whose user is offline, and the server's uptime.
 
+use crate::account_model::collection::STATE;
 use crate::stored;
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
 use serde_json::Value;

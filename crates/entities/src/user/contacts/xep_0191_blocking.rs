@@ -6,9 +6,9 @@
 //! archive. Errors for the account's own messages still arrive.
 
 use super::rfc_6121_presence::bare_presence;
+use crate::account_model::collection::STATE;
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::HiddenResource;
-use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature, StanzaDirection};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::user::sessions::{StanzaSource, UnackedStanza};

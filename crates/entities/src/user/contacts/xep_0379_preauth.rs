@@ -2,11 +2,12 @@
 //! without manual approval. The person's request has the token from the invitation link. Each token works once.
 
 use super::rfc_6121_subscription::SubscriptionType;
-use crate::admin_tasks::{InvitationPage, InvitationSummary, invitation_id};
+use crate::account_model::collection::STATE;
+use crate::account_model::invitations::invitation_id;
+use crate::admin_tasks::{InvitationPage, InvitationSummary};
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use crate::stanza::response::StanzaResult;
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use crate::{limit, stored};

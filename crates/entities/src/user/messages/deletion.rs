@@ -5,13 +5,13 @@
 //! Metronome's `<purge/>`, which was made for these archives and names a chat or a message.
 
 use crate::Hosts;
+use crate::account_model::collection::STATE;
 use crate::archive::aliases;
 use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use crate::protocol::InternalElement;
 use crate::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 use crate::stanza::notification_filter::{corrected_id, retracted_id, sender_ids};
 use crate::stored::{self, ROWS_MAX};
-use crate::user::collection::STATE;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive, respond_with};
 use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};

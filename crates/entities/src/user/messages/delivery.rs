@@ -10,9 +10,9 @@
 //! lost before their sessions have it, they get it from the next user.
 
 use super::inbox::{DELIVERED_MAX, is_device_only};
-use super::xep_0359_stanza_ids;
 use crate::delivery::entry::LogEntry;
 use crate::stanza::xep_0203_delay;
+use crate::stanza::xep_0359_stanza_ids::{add_stanza_id, strip_own};
 use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use crate::user::timer::UserTimer;
@@ -121,9 +121,9 @@ impl User {
     /// has an archive, only archived messages have an id.
     pub(crate) fn with_stanza_id(&self, id: LogId, stanza: &Stanza, is_archived: bool) -> Stanza {
         let mut stanza = stanza.clone();
-        xep_0359_stanza_ids::strip_own(&mut stanza, &self.jid);
+        strip_own(&mut stanza, &self.jid);
         if is_archived || !self.has_archive() && !stanza.is_error() {
-            xep_0359_stanza_ids::add_stanza_id(&mut stanza, &self.jid, &self.ids.encode(id));
+            add_stanza_id(&mut stanza, &self.jid, &self.ids.encode(id));
         }
         stanza
     }
@@ -134,7 +134,7 @@ impl User {
             && let Some(alias) = entry.alias.as_deref()
         {
             let mut stanza = entry.stanza.clone();
-            xep_0359_stanza_ids::add_stanza_id(&mut stanza, &self.jid, alias);
+            add_stanza_id(&mut stanza, &self.jid, alias);
             return stanza;
         }
         self.with_stanza_id(

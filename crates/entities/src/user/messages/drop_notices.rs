@@ -5,7 +5,7 @@
 
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
-use crate::pubsub::model::event;
+use crate::node_model::event;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};

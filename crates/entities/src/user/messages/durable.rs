@@ -10,7 +10,7 @@ use super::drop_notices::DroppedKind;
 use super::last_items::ItemNotification;
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::delivery::id_timestamp;
-use crate::pubsub::model::event;
+use crate::node_model::event;
 use crate::user::User;
 use crate::user::messages::DeliveryDecision;
 use crate::user::received::{FilterStep, ReceivedStanza, rejected};

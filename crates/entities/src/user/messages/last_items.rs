@@ -8,7 +8,7 @@
 
 use crate::delivery::DedupKey;
 use crate::lazy_box::ConstEmpty;
-use crate::pubsub::model::event;
+use crate::node_model::event;
 use std::collections::VecDeque;
 use stentor_xmpp::{Stanza, ns};
 

@@ -29,5 +29,5 @@ pub(crate) use rfc_6121_delivery::{AccountAvailability, AddressMatch, DeliveryDe
 pub(crate) use stranded::StrandedScope;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, UncopiedMessages};
 pub(crate) use xep_0313_archive::FEATURE as ARCHIVE;
-pub(crate) use xep_0359_stanza_ids::{FEATURE as STANZA_IDS, add_stanza_id, strip_forged, strip_own};
+pub(crate) use xep_0359_stanza_ids::FEATURE as STANZA_IDS;
 pub(crate) use xep_0441_preferences::{ArchivePreferences, FEATURE as ARCHIVE_PREFERENCES, PREFERENCES};

@@ -1,13 +1,13 @@
 //! The single path by which an account sends a message: for its clients, for a backend by the API, and for a component.
 
-use super::strip_forged;
 use crate::RouteTarget;
-use crate::account_status::InactiveAccountError;
+use crate::account_model::status::InactiveAccountError;
 use crate::delivery::{DedupKey, OutgoingMessage};
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::PredecessorRemoval;
 use crate::stanza::response::StanzaResult;
 use crate::stanza::xep_0334_hints;
+use crate::stanza::xep_0359_stanza_ids::strip_forged;
 use crate::state::FilterVerdict;
 use crate::submission::StanzaSubmission;
 use crate::user::feature::StanzaDirection;

@@ -1,9 +1,9 @@
 //! Removes settled entries from the log. The removal is combined with another write, if there is one soon.
 
 use super::inbox::DELIVERED_RECORD;
+use crate::account_model::collection::STATE;
 use crate::delivery::{SettleUrgency, SettledEntry};
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::load::put_stream;
 use crate::user::timer::UserTimer;
 use core::ops::RangeInclusive;

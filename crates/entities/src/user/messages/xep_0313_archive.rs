@@ -6,13 +6,13 @@
 //! `service-unavailable`, as for an address without an account (RFC 6121 8.5.1). So nobody learns who has an account.
 
 use super::deletion::{self, DELETED_RECORD, PURGE_NS};
-use super::xep_0359_stanza_ids::strip_own;
 use super::xep_0441_preferences::preferences;
+use crate::account_model::collection::STATE;
 use crate::archive::{self, ArchiveIdCipher, ArchiveQuery, ArchiveSource, ArchiveStep, ID_KEY_RECORD};
 use crate::delivery::entry::{LogEntry, contact};
 use crate::protocol::InternalElement;
 use crate::protocol::archive::DeleteArchived;
-use crate::user::collection::STATE;
+use crate::stanza::xep_0359_stanza_ids::strip_own;
 use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDirection};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, RequestOrigin, exclusive};
 use crate::user::sessions::StanzaSource;

@@ -1,47 +1,18 @@
 //! XEP-0359 Unique and Stable Stanza IDs, version 0.7.0: the id that this account gives to a message. It is the same
 //! in every delivery, in copies and in the archive.
 
-use crate::Hosts;
 use crate::delivery::DedupKey;
 use crate::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use crate::user::User;
 use crate::user::feature::ProtocolFeature;
 use stentor_engine::LogId;
-use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+use stentor_xmpp::{Jid, ns};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::STANZA_IDS],
     account_features: &[ns::STANZA_IDS],
     ..ProtocolFeature::named("XEP-0359", "Unique and Stable Stanza IDs", "0.7.0")
 };
-
-/// Adds the id that a message has in the archive of `by`.
-pub(crate) fn add_stanza_id(stanza: &mut Stanza, by: &BareJid, id: &str) {
-    stanza.push_empty("stanza-id", ns::STANZA_IDS, &[("by", by.as_str()), ("id", id)]);
-}
-
-/// Removes ids that pretend to be from this account (5, business rule 3).
-pub(crate) fn strip_own(stanza: &mut Stanza, by: &BareJid) {
-    strip(stanza, |claimed| BareJid::parse(claimed).map_or(true, |claimed| claimed == *by));
-}
-
-/// Removes ids that a client added in the name of a host or account of this server. This happens before the message
-/// goes anywhere.
-pub(crate) fn strip_forged(stanza: &mut Stanza, hosts: &Hosts) {
-    let is_ours = |by: &str| Jid::parse(by).map_or(true, |by| hosts.serves(by.domain()));
-    strip(stanza, is_ours);
-    crate::stanza::xep_0203_delay::strip_forged(stanza, is_ours);
-}
-
-fn strip(stanza: &mut Stanza, is_ours: impl Fn(&str) -> bool) {
-    if !stanza.has_child("stanza-id", ns::STANZA_IDS) {
-        return;
-    }
-    let whole = stanza.clone();
-    stanza.remove(|child| {
-        child.is("stanza-id", ns::STANZA_IDS) && whole.element(child).attribute("by").is_none_or(&is_ours)
-    });
-}
 
 /// A private message from a room (XEP-0045 7.5).
 #[derive(Debug)]

@@ -1,10 +1,10 @@
 //! XEP-0441 Message Archive Management Preferences, version 0.2.0: the addresses whose messages an account archives.
 //! They do not change delivery. A message that is not archived still waits for its recipient.
 
+use crate::account_model::collection::STATE;
 use crate::stored;
 use crate::transfer::ImportResult;
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::feature::ProtocolFeature;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use serde::{Deserialize, Serialize};

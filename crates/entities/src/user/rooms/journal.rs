@@ -15,10 +15,10 @@
 //!
 //! A stream that is not managed (XEP-0198) has no journal, since its client has no delivery guarantee.
 
+use crate::account_model::collection::STATE;
 use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use crate::stored;
-use crate::user::collection::STATE;
 use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
 use crate::webhooks::WebhookEventKind;

@@ -1,7 +1,7 @@
 //! Requests that an operator, a backend or a component sends in the name of an account or a host. They get the response
 //! that a client would get.
 
-use crate::pubsub::model::action_element;
+use crate::node_model::action_element;
 use crate::user::User;
 use crate::user::feature::{IqTarget, StanzaDirection};
 use crate::user::iq::RequestOrigin;

@@ -3,10 +3,11 @@
 //! This module only writes forms, and reads none.
 
 use super::xep_0050_commands as commands;
+use super::xep_0115_server_caps::server_node;
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
-use crate::xep_0115_caps::{DiscoForm, DiscoIdentity, DiscoInfo, server_node, with_features};
+use crate::xep_0115_caps::{DiscoForm, DiscoIdentity, DiscoInfo, with_features};
 use crate::{HostProfile, specifications};
 use stentor_engine::Effects;
 use stentor_xml::ElementBuilder;
@@ -54,7 +55,7 @@ impl User {
         }
         let is_of_host = |feature: &&ProtocolFeature| {
             self.host.as_deref().is_some_and(feature.is_enabled)
-                && !self.hosts.has_delegated(self.jid.domain(), feature)
+                && !feature.is_delegated(&self.hosts, self.jid.domain())
         };
         let of_host: Vec<_> = specifications::all().filter(is_of_host).collect();
         let others = of_host.iter().flat_map(|feature| feature.account_identities).copied();
@@ -99,7 +100,7 @@ impl User {
             return handler_result;
         }
         let host = self.hosts.get(request.to_domain).ok_or(StanzaCondition::ItemNotFound)?;
-        let is_delegated = |feature: &ProtocolFeature| self.hosts.has_delegated(request.to_domain, feature);
+        let is_delegated = |feature: &ProtocolFeature| feature.is_delegated(&self.hosts, request.to_domain);
         // The stream features have no hash if the features of components belong to the response.
         let has_hash = self.hosts.delegations_of(request.to_domain).next().is_none();
         let node = has_hash.then(|| server_node(host));

@@ -3,12 +3,14 @@
 //! An account that an operator has given a role has a record, so the role ends with the account. Such an account passes
 //! its administrators' commands to the server, which checks the role, and responds to the client.
 
-use crate::account_status::RoleScope;
+use crate::account_model::ROLE;
+use crate::account_model::collection::STATE;
+use crate::account_model::status::RoleScope;
+use crate::administration::{OPERATION_NODES, STANDARD_NODES};
 use crate::protocol::InternalElement;
 use crate::protocol::accounts::SetRole;
 use crate::stored;
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use stentor_engine::{Effects, Now};
@@ -21,13 +23,6 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     on_removed: |user, _, _| user.role = None,
     ..ProtocolFeature::named("XEP-0133", "Service Administration", "1.3.1")
 };
-
-/// The name of the record, in the collection `state`.
-pub const ROLE: &str = "role";
-/// The beginning of the nodes of this specification's commands.
-pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
-/// The beginning of the nodes that are named by an operation.
-pub const OPERATION_NODES: &str = "urn:stentor:operation#";
 
 impl User {
     /// True if the account has a role that has not ended.

@@ -1,15 +1,11 @@
 //! XEP-0215 External Service Discovery, version 1.0.0: STUN and TURN servers, which calls need to connect, with
 //! temporary passwords. Updates are not pushed (3.2), since a password outlives the sessions of most clients.
 
+use crate::hosts::IceServer;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, KeyInit, Mac};
-use sha1::Sha1;
-use std::fmt;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{StanzaCondition, is_guest, ns};
 
@@ -23,58 +19,6 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 const CREDENTIAL_TTL_SECONDS: u64 = 7 * 24 * 3_600;
 /// How long a guest's password is valid. Anybody can be a guest, so the password must not be worth taking away.
 const GUEST_CREDENTIAL_TTL_SECONDS: u64 = 3_600;
-
-/// A server for calls.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IceServer {
-    /// `stun`, `stuns`, `turn` or `turns`.
-    pub kind: Box<str>,
-    /// Its name or IP address.
-    pub host: Box<str>,
-    /// Its port.
-    pub port: u16,
-    /// `udp` or `tcp`.
-    pub transport: Box<str>,
-}
-
-/// The servers for calls.
-#[derive(Clone, Default)]
-pub struct IceServers {
-    /// The servers that clients get.
-    pub servers: Vec<IceServer>,
-    /// The secret that TURN servers share with this one (coturn's `static-auth-secret`). Without it, they need no
-    /// password.
-    pub secret: Option<Box<[u8]>>,
-}
-
-impl fmt::Debug for IceServers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("CallServers").field(&self.servers).finish()
-    }
-}
-
-impl IceServers {
-    /// Returns a username and a password for the TURN servers, if there is a secret. `expires` is in Unix seconds.
-    ///
-    /// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN REST
-    /// API. The username also has a hash of the account. So a TURN server can count by users, but the other side of a
-    /// call, which may see the name, does not learn the account.
-    pub fn credentials(&self, account: &str, expires: u64) -> Option<(String, String)> {
-        let secret = self.secret.as_deref()?;
-        let mut hidden = data_encoding::HEXLOWER.encode(&sign(secret, account));
-        hidden.truncate(16);
-        let name = format!("{expires}:{hidden}");
-        let password = STANDARD.encode(sign(secret, &name));
-        Some((name, password))
-    }
-}
-
-impl IceServer {
-    /// True for a TURN server, which takes credentials. A STUN server takes none.
-    pub fn has_passwords(&self) -> bool {
-        self.kind.starts_with("turn")
-    }
-}
 
 fn handle_request(user: &User, request: &IqRequest<'_>) -> HandlerResult {
     require_get(request)?;
@@ -122,10 +66,4 @@ fn handle_request(user: &User, request: &IqRequest<'_>) -> HandlerResult {
         response = response.close();
     }
     Ok(HandlerResponse::Payload(response.build()))
-}
-
-fn sign(secret: &[u8], text: &str) -> [u8; 20] {
-    let mut mac = Hmac::<Sha1>::new_from_slice(secret).expect("HMAC takes keys of any length");
-    mac.update(text.as_bytes());
-    mac.finalize().into_bytes().into()
 }

@@ -4,17 +4,13 @@
 
 use super::xep_0030_disco::no_items;
 use crate::user::User;
-use crate::user::account::{CREDENTIALS, REMOVED};
-use crate::user::collection::{ACCOUNT, STATE};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, require_get};
 use crate::xep_0115_caps::with_features;
-use crate::{Hosts, PublicHttpConfig, ServedDomain, stored};
 use std::sync::Arc;
-use stentor_engine::{EntityKey, QueryResult, StoreQuery, StoreWrite, WriteSet};
 use stentor_upload::{UploadSlot, percent_encode};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{StanzaCondition, StanzaError, ns};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     requests: &[
@@ -28,62 +24,6 @@ pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
 /// Bytes of a file's name: as many as the file systems of its recipients allow. A longer one loses its beginning,
 /// since its end has the type of the file.
 const NAME_BYTES_MAX: usize = 255;
-
-impl Hosts {
-    /// The host whose upload service has this domain, and the port with the files.
-    pub(crate) fn uploads(&self, domain: &str) -> Option<(ServedDomain<'_>, &PublicHttpConfig)> {
-        self.domains.host_by_upload_domain(domain).zip(self.web.as_ref())
-    }
-
-    /// True if an upload service has this domain.
-    pub(crate) fn is_upload_service(&self, domain: &str) -> bool {
-        self.uploads(domain).is_some()
-    }
-}
-
-/// Finds the files to remove together with their account. The proof of a removal is the record that the host keeps of
-/// each removed name, so the files are found even if the process dies. A missing account proves nothing: the store may
-/// be empty before a restore.
-#[derive(Debug)]
-pub struct UploadCleanup;
-
-impl UploadCleanup {
-    /// The accounts whose removal a write set records.
-    pub fn removed_by(set: &WriteSet) -> impl Iterator<Item = BareJid> {
-        set.writes.iter().filter_map(|write| match (write, &set.owner) {
-            (StoreWrite::Put { collection, key, .. }, EntityKey::User(host)) if *collection == REMOVED => {
-                BareJid::parse(&format!("{key}@{host}")).ok()
-            }
-            _ => None,
-        })
-    }
-
-    /// The queries whose results [`Self::removed_until`] reads, by owner. `None` if the address is a domain.
-    pub fn removal_queries(account: &BareJid) -> Option<[(EntityKey, Vec<StoreQuery>); 2]> {
-        let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
-        Some([
-            (EntityKey::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
-            (EntityKey::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
-        ])
-    }
-
-    /// The time up to which the files of an address are those of a removed account, in milliseconds since 1970 UTC.
-    /// `None` if no account was removed, or the store could not be read.
-    pub fn removed_until(results: &[QueryResult]) -> Option<u64> {
-        match results {
-            [QueryResult::Record(Some(_)), QueryResult::Record(None), QueryResult::Record(None)] => {
-                Some(u64::MAX)
-            }
-            // Somebody has the name again.
-            [
-                QueryResult::Record(Some(_)),
-                QueryResult::Record(Some(_)),
-                QueryResult::Record(Some(created)),
-            ] => stored::decode::<serde_json::Value>(&created.value)?.get("at")?.as_u64(),
-            _ => None,
-        }
-    }
-}
 
 /// 3: the identity, features and limit of the service.
 fn disco_info(user: &User, request: &IqRequest<'_>) -> HandlerResult {

@@ -1,7 +1,7 @@
 //! Resource binding (RFC 6120 7), also when a resource is in use, or the account has too many.
 
 use super::resource::Resource;
-use crate::account_status::InactiveAccountError;
+use crate::account_model::status::InactiveAccountError;
 use crate::transfer::Importer;
 use crate::user::{AccountFact, User};
 use core::net::IpAddr;

@@ -2,7 +2,7 @@
 
 use super::resource::{Resource, StreamManagementState};
 use super::unacknowledged::{StanzaSource, UnackedStanza};
-use crate::user::collection::STREAMS;
+use crate::account_model::collection::STREAMS;
 use crate::user::contacts::RECENT_HANDOVER_WINDOW;
 use crate::user::load::{EndedStream, put_stream};
 use crate::user::messages::StrandedScope;

@@ -15,6 +15,5 @@ mod xep_0386_bind2;
 
 pub(crate) use reattach::ReattachState;
 pub(crate) use resource::{AvailablePresence, ClientListenerData, DeliveryMode, Resource};
-pub use restart::SUSPENDED;
 pub(crate) use unacknowledged::{StanzaSource, UnackedStanza};
 pub(crate) use xep_0386_bind2::begin_session;

@@ -2,19 +2,15 @@
 //! next process does. The records are written when the server stops, and deleted when the user is loaded.
 
 use super::resource::{DeliveryMode, Resource, StreamManagementState};
+use crate::account_model::SUSPENDED;
 use crate::stored;
 use crate::user::User;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{
-    Collection, Effects, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId,
-    StreamManagementSnapshot,
+    Effects, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId, StreamManagementSnapshot,
 };
 use stentor_xmpp::{Jid, Stanza, StanzaCounter};
-
-/// A record for each stream that waits to be resumed, by its name. Records of other names only make the next process
-/// or member load their owner.
-pub const SUSPENDED: Collection = Collection("resting");
 
 /// A stream as it is stored.
 #[derive(Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! The data that a client's stanza reads or changes, and the resulting dependencies between stanzas.
 
-use crate::pubsub::model::{action_element, address};
+use crate::node_model::{action_element, address};
 use crate::user::contacts::SubscriptionType;
 use crate::{Hosts, RouteTarget};
 use stentor_engine::EntityKey;

@@ -16,6 +16,7 @@ use super::User;
 use super::sessions::DeliveryMode;
 use super::timer::UserTimer;
 use crate::lazy_box::{ConstEmpty, LazyBox};
+use crate::user::Resource;
 use footprint::{Access, Footprint, Scope};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityKey, Now};
@@ -131,21 +132,21 @@ impl InFlightStanzas {
     }
 }
 
-impl LazyBox<InFlightStanzas> {
-    /// Frees the memory if nothing is in flight.
-    fn shrink(&mut self) {
-        if self.is_empty() {
-            *self = Self::default();
+impl Resource {
+    /// Frees the memory of the stanzas in flight if there are none.
+    fn shrink_in_flight(&mut self) {
+        if self.in_flight.is_empty() {
+            self.in_flight = LazyBox::default();
         }
     }
 
-    /// Stops waiting for the matching stanzas. Returns whether there were any.
-    fn forget(&mut self, is_match: impl Fn(&InFlightStanza) -> bool) -> bool {
-        if !self.stanzas.iter().any(&is_match) {
+    /// Stops waiting for the matching stanzas in flight. Returns whether there were any.
+    fn forget_in_flight(&mut self, is_match: impl Fn(&InFlightStanza) -> bool) -> bool {
+        if !self.in_flight.stanzas.iter().any(&is_match) {
             return false;
         }
-        self.stanzas.retain(|stanza| !is_match(stanza));
-        self.shrink();
+        self.in_flight.stanzas.retain(|stanza| !is_match(stanza));
+        self.shrink_in_flight();
         true
     }
 }
@@ -304,7 +305,7 @@ impl User {
         if let Some(resource) = self.resources.get_mut(index)
             && !matches!(resource.delivery_mode, DeliveryMode::CatchingUp(Some(_)))
         {
-            resource.in_flight.forget(|stanza| stanza.footprint.scope == Scope::OfflineMessages);
+            resource.forget_in_flight(|stanza| stanza.footprint.scope == Scope::OfflineMessages);
         }
     }
 
@@ -330,13 +331,13 @@ impl User {
         for resource in &mut self.resources {
             if !resource.in_flight.timed_out.is_empty() {
                 resource.in_flight.timed_out.retain(|stanza| stanza.recipient.bare() != recipient);
-                resource.in_flight.shrink();
+                resource.shrink_in_flight();
             }
             if name.is_none_or(|name| name == resource.name())
                 && let Some(position) = resource.in_flight.stanzas.iter().position(is_match)
             {
                 resource.in_flight.stanzas.remove(position);
-                resource.in_flight.shrink();
+                resource.shrink_in_flight();
             }
         }
     }
@@ -359,7 +360,7 @@ impl User {
                 resource.in_flight.timed_out.extend(messages);
             }
             has_waited |=
-                resource.in_flight.forget(|stanza| !matches!(stanza.footprint.scope, Scope::Account(_)));
+                resource.forget_in_flight(|stanza| !matches!(stanza.footprint.scope, Scope::Account(_)));
         }
         has_waited
     }
@@ -370,7 +371,7 @@ impl User {
         for resource in &mut self.resources {
             if !resource.in_flight.is_empty() {
                 resource.in_flight.expire(now);
-                resource.in_flight.shrink();
+                resource.shrink_in_flight();
             }
         }
         self.set_order_timer(now, effects);

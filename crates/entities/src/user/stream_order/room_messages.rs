@@ -100,7 +100,7 @@ impl User {
             let has_more = unconfirmed(&self.delivery, &resource.jid)
                 .any(|(id, target)| target == room && id != confirmation.id);
             if !has_more {
-                resource.in_flight.forget(is_awaited);
+                resource.forget_in_flight(is_awaited);
             } else if is_progress
                 && let Some(awaited) = resource.in_flight.stanzas.iter_mut().find(|stanza| is_awaited(stanza))
             {

@@ -6,7 +6,7 @@ use stentor_engine::{
     Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, LogId, MemberId, Now,
     OutgoingEffect, QueryResult, RequestId, SessionKey, StoreWrite, ToSession,
 };
-use stentor_entities::{HostProfile, Hosts, User, UserLimits, VirtualHost};
+use stentor_entities::{HostProfile, Hosts, KINDS, User, UserLimits, VirtualHost};
 use stentor_xmpp::{BareJid, Stanza};
 
 const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
@@ -14,7 +14,7 @@ const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial
 /// A user whose account is not in the store: it was never created, or it was removed.
 fn new_user(now: Now) -> User {
     let host = VirtualHost::new("example.org", HostProfile::default());
-    let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0));
+    let hosts = Arc::new(Hosts::new(&KINDS, vec![host], UserLimits::default(), "1", 0));
     let key = EntityKey::User(BareJid::parse("a@example.org").expect("an address"));
     let (mut user, _) = User::new(key, Epoch(1), &hosts);
     let nothing = || QueryResult::Records(Vec::new());

@@ -4,9 +4,9 @@ use crate::Scenario;
 use crate::scenario::SENDERS_RETENTION_SECONDS;
 use stentor_engine::{Collection, CommandReply, EntityCommand};
 use stentor_entities::DomainState;
+use stentor_entities::account_model::SUSPENDED;
 use stentor_entities::protocol::InternalElement;
 use stentor_entities::protocol::accounts::{DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount};
-use stentor_entities::user::SUSPENDED;
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@a.example/x";

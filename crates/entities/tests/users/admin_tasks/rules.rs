@@ -3,8 +3,8 @@
 use super::{ALICE, BOB, ROOM, enters};
 use crate::Scenario;
 use std::collections::BTreeMap;
-use stentor_entities::admin_tasks::room_defaults;
 use stentor_entities::catalog::CatalogChange;
+use stentor_entities::room_model::room_defaults;
 use stentor_entities::{DomainRecord, DomainState, HostRules, RoomCreators};
 
 fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

@@ -11,7 +11,7 @@ use stentor_engine::{
     Collection, CommandReply, EntityEvent, EntityKey, Epoch, Now, OutgoingEffect, Precondition, QueryResult,
     Shell, ShellOutput, StoreQuery, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_entities::{AnyEntity, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_entities::{AnyEntity, HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
 use stentor_store::{MemoryStore, StoredRow};
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -58,7 +58,7 @@ impl DirectoryHarness {
     fn new() -> Self {
         let host = VirtualHost::new("a.example", HostProfile::default());
         Self {
-            hosts: Arc::new(Hosts::new(vec![host], UserLimits::default(), "1", 0)),
+            hosts: Arc::new(Hosts::new(&KINDS, vec![host], UserLimits::default(), "1", 0)),
             memory: MemoryStore::new(),
             shells: BTreeMap::new(),
             events: VecDeque::new(),

@@ -6,8 +6,8 @@ use stentor_engine::{
     OutgoingEffect, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent, RetireReason, ToSession,
 };
 use stentor_entities::{
-    ComponentConfig, ComponentPrivileges, FederationConfig, HostProfile, Hosts, RemoteDomain, UserLimits,
-    VirtualHost,
+    ComponentConfig, ComponentPrivileges, FederationConfig, HostProfile, Hosts, KINDS, RemoteDomain,
+    UserLimits, VirtualHost,
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
@@ -31,7 +31,7 @@ impl RemoteScenario {
     pub(crate) fn for_domain(domain: &str) -> Self {
         let host = |domain: &str| VirtualHost::new(domain, HostProfile::default());
         let hosts = vec![host("capulet.example"), host("verona.example")];
-        let mut hosts = Hosts::new(hosts, UserLimits::default(), "0", 0);
+        let mut hosts = Hosts::new(&KINDS, hosts, UserLimits::default(), "0", 0);
         hosts.federation =
             Some(FederationConfig { wait_milliseconds_max: QUEUE_TIMEOUT, accepts_non_contacts: true });
         hosts.is_clustered = true;

@@ -12,7 +12,7 @@ use stentor_engine::{
     ToSession, WriteBatch,
 };
 use stentor_entities::protocol::accounts::is_account_notice;
-use stentor_entities::{HostProfile, Hosts, User, UserLimits, VirtualHost};
+use stentor_entities::{HostProfile, Hosts, KINDS, User, UserLimits, VirtualHost};
 use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
@@ -78,7 +78,7 @@ fn hosts(is_clustered: bool) -> Arc<Hosts> {
         outbox_max: 2,
         ..UserLimits::default()
     };
-    let mut hosts = Hosts::new(served, limits, "1.2.3", NOW.unix - 3_600_000);
+    let mut hosts = Hosts::new(&KINDS, served, limits, "1.2.3", NOW.unix - 3_600_000);
     hosts.is_clustered = is_clustered;
     Arc::new(hosts)
 }

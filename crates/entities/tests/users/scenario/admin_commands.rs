@@ -4,7 +4,7 @@ use super::{Scenario, bare};
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
 use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge};
-use stentor_entities::transfer;
+use stentor_entities::{KINDS, transfer};
 use stentor_transfer::{ExportCursor, TransferRecord};
 
 impl Scenario {
@@ -42,8 +42,8 @@ impl Scenario {
         let mut omitted = Vec::new();
         let mut next = Some(ExportCursor::default());
         while let Some(cursor) = next {
-            let rows = self.read(jid, &transfer::export_queries(&owner, &cursor));
-            let page = transfer::export_page(&owner, &cursor, &rows).unwrap();
+            let rows = self.read(jid, &transfer::export_queries(&KINDS, &owner, &cursor));
+            let page = transfer::export_page(&KINDS, &owner, &cursor, &rows).unwrap();
             records.extend(page.pieces.into_iter().map(|(_, record)| record));
             omitted.extend(page.omitted);
             next = page.next;

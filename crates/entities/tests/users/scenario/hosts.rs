@@ -3,7 +3,7 @@
 use super::START;
 use stentor_entities::{
     ArchiveRetention, DomainRecord, DomainState, DomainTable, HostProfile, Hosts, IceServer, IceServers,
-    NodeLimits, PublicHttpConfig, UploadLimits, UserLimits, VirtualHost,
+    KINDS, NodeLimits, PublicHttpConfig, UploadLimits, UserLimits, VirtualHost,
 };
 use stentor_upload::UploadSigningKey;
 
@@ -21,7 +21,7 @@ pub(super) fn hosts(limits: UserLimits, archive: ArchiveRetention) -> Hosts {
     };
     let hosts =
         vec![host("a.example", true, 0), host("b.example", true, 0), host("memory.example", false, 1_000)];
-    let mut hosts = Hosts::new(hosts, limits, "1.2.3", START - 3_600_000);
+    let mut hosts = Hosts::new(&KINDS, hosts, limits, "1.2.3", START - 3_600_000);
     hosts.web =
         Some(PublicHttpConfig { url: "https://{domain}".into(), key: UploadSigningKey::derive(b"secret") });
     let server = |kind: &str| IceServer {

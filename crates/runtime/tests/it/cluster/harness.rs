@@ -11,7 +11,7 @@ use stentor_cluster::GossipKeys;
 use stentor_engine::{
     CommandReply, EntityCommand, EntityKey, MemberId, RegistryRequest, RegistryResponse, RoutingTable, Slot,
 };
-use stentor_entities::{HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_entities::{HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
 use stentor_runtime::cluster::{
     ClusterConfig, ClusterEndpoint, ClusterHandle, ClusterJoinError, ClusterJoiner, ClusterStatus,
 };
@@ -119,7 +119,7 @@ impl InProcessCluster {
         let backend = self.store.backend.backend(LaneId { member: id, lane: 0 }).expect("a lane");
         let store = Store::from_backend(backend).expect("the threads start");
         let host = VirtualHost::new("a.example", HostProfile::default());
-        let hosts = Arc::new(Hosts::new(vec![host], UserLimits::default(), "0", 0));
+        let hosts = Arc::new(Hosts::new(&KINDS, vec![host], UserLimits::default(), "0", 0));
         let runtime = Runtime::start(3, joined.membership(), hosts, store, Arc::new(|_| None)).await;
         let runtime = runtime.expect("it starts");
         runtime.shared().set_member_request_handler(handle_member_request);

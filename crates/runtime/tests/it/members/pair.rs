@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use stentor_engine::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, Slot, ToSession};
-use stentor_entities::{FederationConfig, HostProfile, Hosts, UserLimits, VirtualHost};
+use stentor_entities::{FederationConfig, HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
 use stentor_runtime::{ArbiterReport, ClusterMembership, MemberTransport, Runtime, RuntimeShared, ToMember};
 use stentor_store::{MemoryBackend, Store};
 use tokio::sync::mpsc;
@@ -94,7 +94,7 @@ pub(crate) fn change(table: &RoutingTable, moves: Vec<(Slot, MemberId)>) -> Arc<
 /// Two members. Member A owns all slots.
 pub(crate) async fn pair() -> MemberPair {
     let host = VirtualHost::new("a.example", HostProfile::default());
-    let mut hosts = Hosts::new(vec![host], UserLimits::default(), "0", 0);
+    let mut hosts = Hosts::new(&KINDS, vec![host], UserLimits::default(), "0", 0);
     hosts.is_clustered = true;
     hosts.federation = Some(FederationConfig { wait_milliseconds_max: 60_000, accepts_non_contacts: true });
     let hosts = Arc::new(hosts);

@@ -6,10 +6,10 @@
 //! A record lists the leaves without such a response, so that the account's next owner continues with them.
 
 use super::{JOINING_PROPERTY_PREFIX, RECONNECT_PING_DELAY, REMOTE_OCCUPANTS_MAX, RemoteOccupants};
+use crate::account_model::collection::STATE;
 use crate::stanza::xep_0045_status::codes;
 use crate::stored;
 use crate::user::User;
-use crate::user::collection::STATE;
 use crate::user::contacts::bare_presence;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! A room's configuration (XEP-0045 10.2). One table has a line for each field of the form, and is also used for
 //! storing. `muc#roomconfig_enablelogging` is absent, since no discussions are published.
 
-use crate::room::rights::OccupantRole;
+use super::privileges::OccupantRole;
 use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -27,9 +27,9 @@ pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
 const REGISTERED_FIELDS: &str = "muc#roomconfig_";
 
 /// The field for the room's node. It exists from [`NODE_FIELD_LEVEL`] on.
-pub(super) const NODE_FIELD: &str = "muc#roomconfig_pubsub";
+pub(crate) const NODE_FIELD: &str = "muc#roomconfig_pubsub";
 /// The format level from which a room stores its node. An earlier release would drop the value.
-pub(super) const NODE_FIELD_LEVEL: FormatLevel = FormatLevel::V4;
+pub(crate) const NODE_FIELD_LEVEL: FormatLevel = FormatLevel::V4;
 
 /// The occupants who may send private messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

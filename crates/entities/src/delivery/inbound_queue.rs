@@ -6,8 +6,8 @@
 //!
 //! The server and the simulator both use this module. It reads no clock: `now` is in monotonic milliseconds.
 
+use crate::stanza::rfc_6121_subscriptions::changes_subscription;
 use crate::stanza::xep_0334_hints;
-use crate::user::changes_subscription;
 use crate::{Hosts, InboundRoute};
 use std::collections::VecDeque;
 use stentor_engine::{CommandReply, EntityKey, InboundDelivery};

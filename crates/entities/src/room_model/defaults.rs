@@ -2,10 +2,8 @@
 //! form, such as `membersonly`. Scripts and operations name the settings of one room in the same way.
 
 use super::config::{OWN_FIELDS, RoomConfig, RoomConfigField};
-use crate::room::Room;
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use std::collections::BTreeMap;
-use stentor_engine::Effects;
 use stentor_xmpp::{StanzaError, ns};
 
 /// Settings that only make sense for one room.
@@ -24,9 +22,14 @@ fn short_name(name: &str) -> &str {
 /// # Errors
 /// A sentence that names an unknown setting, or an invalid value.
 pub fn room_defaults(changes: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
-    let fields = apply_changes(RoomConfig::default(), changes, &PER_ROOM_SETTINGS)?.fields().into_iter();
+    let fields = default_config(changes)?.fields().into_iter();
     let all = fields.map(|field| (short_name(field.name).to_owned(), field.values.join(", ")));
     Ok(all.filter(|(name, _)| !PER_ROOM_SETTINGS.contains(&name.as_str())).collect())
+}
+
+/// The configuration of a new room, after the operator's changes to the defaults.
+pub(crate) fn default_config(changes: &BTreeMap<String, String>) -> Result<RoomConfig, String> {
+    apply_changes(RoomConfig::default(), changes, &PER_ROOM_SETTINGS)
 }
 
 /// A configuration with these changes, of which none may be `excluded`.
@@ -81,20 +84,6 @@ fn form_field<'a>(field: &RoomConfigField, value: &'a str) -> FormField<'a> {
 fn submitted_form<'a>(fields: impl IntoIterator<Item = FormField<'a>>) -> SubmittedForm {
     let form = forms::write("submit", ns::MUC_ROOMCONFIG, fields);
     SubmittedForm::parse(form.root()).unwrap_or_default()
-}
-
-impl Room {
-    /// The configuration with which this room begins.
-    pub(crate) fn initial_config(&self, effects: &mut Effects) -> RoomConfig {
-        let host = self.hosts.domains.find(self.jid.domain());
-        let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
-            return RoomConfig::default();
-        };
-        apply_changes(RoomConfig::default(), &rules.room_defaults, &PER_ROOM_SETTINGS).unwrap_or_else(|why| {
-            effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
-            RoomConfig::default()
-        })
-    }
 }
 
 #[cfg(test)]

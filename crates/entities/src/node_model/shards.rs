@@ -32,7 +32,7 @@ pub(crate) fn all_keys(service: &BareJid) -> impl Iterator<Item = EntityKey> {
 }
 
 /// The number in the address of a shard.
-pub(super) fn from_address(address: &BareJid) -> Option<u16> {
+pub(crate) fn from_address(address: &BareJid) -> Option<u16> {
     address.local()?.strip_prefix(SHARD_PREFIX)?.parse().ok()
 }
 

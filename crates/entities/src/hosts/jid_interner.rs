@@ -14,7 +14,7 @@ pub(crate) struct JidInterner(Mutex<HashSet<Jid>>);
 
 impl JidInterner {
     /// Returns a copy of the address whose memory all nodes share.
-    pub(super) fn intern(&self, jid: &Jid) -> Jid {
+    pub(crate) fn intern(&self, jid: &Jid) -> Jid {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = known.get(jid) {
             return known.clone();

@@ -1,13 +1,12 @@
 //! The words by which public rooms are indexed. The rules are part of the stored format: a room's records are removed
 //! by computing its words again.
 
-use super::RoomListing;
-use super::listing::localpart;
+use super::listing::{RoomListing, localpart};
 use std::collections::BTreeSet;
 use stentor_engine::Collection;
 
 /// An empty record for each word of each public room. Its name is the word, a space, and the address.
-pub(super) const WORDS: Collection = Collection("words");
+pub(crate) const WORDS: Collection = Collection("words");
 /// The words of one room that are indexed: the first of its address, its name and its description.
 const WORDS_MAX: usize = 64;
 /// Bytes of a word that are indexed.
@@ -20,7 +19,7 @@ fn is_unspaced(character: char) -> bool {
 }
 
 /// The words of a text in lower case: its runs of letters and digits.
-pub(super) fn split(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn split(text: &str) -> impl Iterator<Item = &str> {
     text.split(|character: char| !character.is_alphanumeric()).flat_map(|run| {
         let starts = run.char_indices().filter(|(start, character)| *start == 0 || is_unspaced(*character));
         starts.filter_map(|(start, _)| {
@@ -31,7 +30,7 @@ pub(super) fn split(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The indexed words of a room.
-pub(super) fn indexed_words(room: &str, listing: &RoomListing) -> BTreeSet<String> {
+pub(crate) fn indexed_words(room: &str, listing: &RoomListing) -> BTreeSet<String> {
     let text = format!("{} {} {}", localpart(room), listing.name, listing.description).to_lowercase();
     let mut words = BTreeSet::new();
     for word in split(&text) {

@@ -2,7 +2,6 @@
 //! entity of the node has an address that is made from this name: `princely_musings@pubsub.example`.
 
 use super::action_element;
-use crate::pubsub::service::is_command;
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use std::fmt::Write as _;
 use stentor_xml::Element;
@@ -86,6 +85,14 @@ pub(crate) fn target_node(service: &BareJid, stanza: &Stanza) -> Option<BareJid>
         }
         _ => None,
     }
+}
+
+/// The node name of the command.
+pub(crate) const GET_PENDING: &str = "http://jabber.org/protocol/pubsub#get-pending";
+
+/// True if this name in a service discovery request means the service's commands, and not a node.
+pub(crate) fn is_command(name: &str) -> bool {
+    matches!(name, ns::COMMANDS | GET_PENDING)
 }
 
 #[cfg(test)]

@@ -13,7 +13,9 @@ mod form;
 pub(crate) mod item;
 pub(crate) mod options;
 pub(crate) mod page;
+pub(crate) mod records;
 mod rejection;
+pub(crate) mod shards;
 pub(crate) mod transfer;
 
 pub(crate) use config::{AccessModel, NodeConfig, PublishModel};

@@ -1,8 +1,9 @@
 //! Decides which entity handles a stanza from another server, and when that server may forget it.
 
-use super::sending::is_ping_response;
+use crate::protocol::operators::is_for_operator;
+use crate::protocol::remote::is_ping_response;
 use crate::stanza::xep_0334_hints;
-use crate::user::{is_for_operator, strip_forged};
+use crate::stanza::xep_0359_stanza_ids::strip_forged;
 use crate::{Hosts, RouteTarget, protocol};
 use stentor_engine::EntityKey;
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaCondition, StanzaKind};

@@ -5,7 +5,7 @@ use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 
 /// A kind of event. Its value is its bit in a set of nodes, and is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MucSubNode {
+pub(crate) enum MucSubNode {
     Messages = 1,
     Presence = 2,
     Affiliations = 4,
@@ -29,39 +29,39 @@ impl MucSubNode {
         }
     }
 
-    pub(super) fn is_in(self, nodes: u16) -> bool {
+    pub(crate) fn is_in(self, nodes: u16) -> bool {
         nodes & self as u16 != 0
     }
 
     /// The node of a message in the room's log.
-    pub(super) fn for_message(message: &Stanza) -> Self {
-        if crate::room::is_subject(message) { Self::Subject } else { Self::Messages }
+    pub(crate) fn for_message(message: &Stanza) -> Self {
+        if crate::room_model::is_subject(message) { Self::Subject } else { Self::Messages }
     }
 }
 
 /// The nodes that a request names. Unknown ones are left out.
-pub(super) fn parse_nodes(request: &Element) -> u16 {
+pub(crate) fn parse_nodes(request: &Element) -> u16 {
     nodes_by_name(request.children().filter_map(|event| event.attribute("node")))
 }
 
 /// The nodes with these names. Unknown ones are left out.
-pub(super) fn nodes_by_name<'a>(names: impl Iterator<Item = &'a str>) -> u16 {
+pub(crate) fn nodes_by_name<'a>(names: impl Iterator<Item = &'a str>) -> u16 {
     let known = names.filter_map(|name| MucSubNode::ALL.into_iter().find(|node| node.name() == name));
     known.fold(0, |nodes, node| nodes | node as u16)
 }
 
 /// The names of these nodes.
-pub(super) fn node_names(nodes: u16) -> impl Iterator<Item = &'static str> {
+pub(crate) fn node_names(nodes: u16) -> impl Iterator<Item = &'static str> {
     MucSubNode::ALL.into_iter().filter(move |node| node.is_in(nodes)).map(MucSubNode::name)
 }
 
 /// Adds a child for each of these nodes.
-pub(super) fn with_events(parent: ElementBuilder, nodes: u16) -> ElementBuilder {
+pub(crate) fn with_events(parent: ElementBuilder, nodes: u16) -> ElementBuilder {
     node_names(nodes).fold(parent, |parent, name| parent.open("event", ns::MUCSUB).attr("node", name).close())
 }
 
 /// A list of subscriptions, each with an address, a nickname and its nodes.
-pub(super) fn subscriptions_element<'a>(
+pub(crate) fn subscriptions_element<'a>(
     all: impl Iterator<Item = (Option<&'a str>, &'a str, u16)>,
 ) -> Element {
     let add = |list: ElementBuilder, (jid, nick, nodes): (Option<&str>, &str, u16)| {
@@ -76,14 +76,14 @@ pub(super) fn subscriptions_element<'a>(
 
 /// An event of a room. Only a message of the log has an id. Sessions read the id from this form (`RoomCursors` in
 /// `engine`).
-pub(super) fn event(room: &BareJid, node: MucSubNode, id: Option<&str>, payload: &Element) -> Stanza {
+pub(crate) fn event(room: &BareJid, node: MucSubNode, id: Option<&str>, payload: &Element) -> Stanza {
     let mut event = Stanza::message(MessageType::Normal).with_from(room);
     event.set_id(id);
     event.with(&event_element(node, id, payload))
 }
 
 /// The child of a message that makes it an event.
-pub(super) fn event_element(node: MucSubNode, id: Option<&str>, payload: &Element) -> Element {
+pub(crate) fn event_element(node: MucSubNode, id: Option<&str>, payload: &Element) -> Element {
     let items = ElementBuilder::new("event", ns::PUBSUB_EVENT).open("items", ns::PUBSUB_EVENT);
     let mut item = items.attr("node", node.name()).open("item", ns::PUBSUB_EVENT);
     if let Some(id) = id {
@@ -93,6 +93,6 @@ pub(super) fn event_element(node: MucSubNode, id: Option<&str>, payload: &Elemen
 }
 
 /// A stanza as the payload of an event.
-pub(super) fn payload(stanza: &Stanza) -> Option<Element> {
+pub(crate) fn payload(stanza: &Stanza) -> Option<Element> {
     Element::parse(str::from_utf8(&stanza.to_bytes()).ok()?, ns::CLIENT).ok()
 }

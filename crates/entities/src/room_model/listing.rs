@@ -1,6 +1,6 @@
-//! The directory entry of a room. The room reports it to its service by reliable delivery.
+//! The directory entry of a room. The room reports it to its service by reliable delivery, and the service
+//! indexes it.
 
-use super::finder::{RANKED, rank};
 use super::search_terms::{self, WORDS};
 use crate::directory::DirectoryEntry;
 use serde::{Deserialize, Serialize};
@@ -24,8 +24,16 @@ pub struct RoomListing {
     pub users: usize,
 }
 
+/// Copies of the public listings, by [`rank`].
+pub(crate) const RANKED: Collection = Collection("ranked");
+
+/// The name of a room in [`RANKED`]. Rooms with more people come first.
+pub(crate) fn rank(room: &str, listing: &RoomListing) -> String {
+    format!("{:05} {room}", 99_999_usize.saturating_sub(listing.users))
+}
+
 /// The part of an address before the `@`. A text without one is returned whole.
-pub(super) fn localpart(room: &str) -> &str {
+pub(crate) fn localpart(room: &str) -> &str {
     room.split('@').next().unwrap_or_default()
 }
 
@@ -44,7 +52,7 @@ impl DirectoryEntry for RoomListing {
 
 impl RoomListing {
     /// The name of the room. If it has none, its localpart.
-    pub(super) fn display_name<'a>(&'a self, room: &'a str) -> &'a str {
+    pub(crate) fn display_name<'a>(&'a self, room: &'a str) -> &'a str {
         if self.name.is_empty() { localpart(room) } else { &self.name }
     }
 }

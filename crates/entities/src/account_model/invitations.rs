@@ -4,6 +4,7 @@
 //! must not be the token. Copies of the record are in four lists: by reserved name, by that name's skeleton, by
 //! contact, and by expiry time.
 
+use crate::admin_tasks::InvitationSummary;
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,6 +12,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::{Collection, Effects, QueryResult, StoreQuery, StoredRecord};
+use stentor_upload::percent_encode;
 
 /// The collection of all invitation records. A key is a sequence of parts, and its first part names the list.
 const INVITED: Collection = Collection("invited");
@@ -19,7 +21,7 @@ const BY_TOKEN: Collection = Collection("invitations");
 /// Ends each part of a key. XML cannot contain this character, so no name does.
 const KEY_SEPARATOR: char = '\u{1}';
 /// The number of invitations that are migrated or removed in one batch.
-pub(super) const BATCH_SIZE: usize = 200;
+pub(crate) const BATCH_SIZE: usize = 200;
 /// The most reserved names with one skeleton that are read. A host that refuses lookalikes reserves only one.
 const LOOKALIKES_MAX: u32 = 16;
 /// Bytes of a hash that are in an id. They fill whole digits of Base64.
@@ -27,7 +29,7 @@ const ID_BYTES: usize = 9;
 
 /// An invitation as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct StoredInvitation {
+pub(crate) struct StoredInvitation {
     v: u8,
     /// The hash of its token.
     #[serde(default)]
@@ -50,7 +52,7 @@ pub(super) struct StoredInvitation {
 
 /// A list of invitations.
 #[derive(Clone, Copy)]
-pub(super) enum InvitationIndex<'a> {
+pub(crate) enum InvitationIndex<'a> {
     /// The invitations that reserve this name, latest expiry first.
     Name(&'a str),
     /// The invitations that reserve a name with this skeleton, latest expiry first.
@@ -80,12 +82,12 @@ impl InvitationIndex<'_> {
     }
 
     /// The position of an invitation in the list, for [`Self::query_valid`].
-    pub(super) fn position(self, invitation: &StoredInvitation) -> String {
+    pub(crate) fn position(self, invitation: &StoredInvitation) -> String {
         format!("{:020}.{}", self.sort_key(invitation.ends), invitation.hash)
     }
 
     /// The query for the invitations after `position` that are still valid at `now`.
-    pub(super) fn query_valid(self, now: u64, position: Option<&str>, limit: u32) -> StoreQuery {
+    pub(crate) fn query_valid(self, now: u64, position: Option<&str>, limit: u32) -> StoreQuery {
         let key = |ends: u64| format!("{}{:020}", self.prefix(), self.sort_key(ends));
         let (first, end) = match self {
             Self::Expiry => (key(now + 1), format!("{}:", self.prefix())),
@@ -99,12 +101,12 @@ impl InvitationIndex<'_> {
     }
 
     /// The query for the first `count` entries of the list.
-    pub(super) fn query(self, count: usize) -> StoreQuery {
+    pub(crate) fn query(self, count: usize) -> StoreQuery {
         StoreQuery::Records { collection: INVITED, after: Some(self.prefix().into()), limit: count as u32 }
     }
 
     /// The invitations in the result of [`Self::query`]. Records of the next list in that result are ignored.
-    pub(super) fn read(self, query_result: Option<&QueryResult>) -> Vec<StoredInvitation> {
+    pub(crate) fn read(self, query_result: Option<&QueryResult>) -> Vec<StoredInvitation> {
         let prefix = self.prefix();
         let own = records(query_result).iter().take_while(|record| record.key.starts_with(&prefix));
         own.filter_map(|record| stored::decode(&record.value)).collect()
@@ -113,7 +115,7 @@ impl InvitationIndex<'_> {
 
 impl StoredInvitation {
     /// An invitation that nobody has claimed.
-    pub(super) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
+    pub(crate) fn new(token: &str, name: Option<&str>, contact: Option<&str>, ends: u64) -> Self {
         let name = name.map(Into::into);
         let contact = contact.map(Into::into);
         Self {
@@ -129,18 +131,29 @@ impl StoredInvitation {
     }
 
     /// The query for the invitation with this token.
-    pub(super) fn query(token: &str) -> StoreQuery {
+    pub(crate) fn query(token: &str) -> StoreQuery {
         StoreQuery::Record { collection: INVITED, key: record_key(&token_hash(token)).into() }
     }
 
     /// The id by which operators refer to the invitation ([`invitation_id`]).
-    pub(super) fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         let hash = URL_SAFE_NO_PAD.decode(&*self.hash).unwrap_or_default();
         HEXLOWER.encode(hash.get(..ID_BYTES).unwrap_or_default())
     }
 
+    /// The invitation as operators see it.
+    pub(crate) fn summary(&self) -> InvitationSummary {
+        let text = |text: &Option<Box<str>>| text.as_deref().map(str::to_owned);
+        InvitationSummary {
+            id: self.id(),
+            name: text(&self.name),
+            contact: text(&self.contact),
+            ends: self.ends,
+        }
+    }
+
     /// The query for a list that has only the invitation with this id. `None` if `id` is malformed.
-    pub(super) fn query_id(id: &str) -> Option<StoreQuery> {
+    pub(crate) fn query_id(id: &str) -> Option<StoreQuery> {
         let start = HEXLOWER.decode(id.as_bytes()).ok().filter(|start| start.len() == ID_BYTES)?;
         let start = record_key(&URL_SAFE_NO_PAD.encode(start));
         let before = Some(format!("{start}~").into());
@@ -149,7 +162,7 @@ impl StoredInvitation {
     }
 
     /// Decodes the result of [`Self::query`].
-    pub(super) fn read(query_result: Option<&QueryResult>) -> Option<Self> {
+    pub(crate) fn read(query_result: Option<&QueryResult>) -> Option<Self> {
         let QueryResult::Record(record) = query_result? else { return None };
         stored::decode(&record.as_ref()?.value)
     }
@@ -165,20 +178,20 @@ impl StoredInvitation {
     }
 
     /// Stores a new invitation.
-    pub(super) fn insert(&self, effects: &mut Effects) {
+    pub(crate) fn insert(&self, effects: &mut Effects) {
         for key in self.keys() {
             self.put(key, effects);
         }
     }
 
     /// Stores when the invitation was claimed, or that it is free again.
-    pub(super) fn set_claimed(&mut self, claimed: Option<u64>, effects: &mut Effects) {
+    pub(crate) fn set_claimed(&mut self, claimed: Option<u64>, effects: &mut Effects) {
         self.claimed = claimed;
         self.put(record_key(&self.hash), effects);
     }
 
     /// Removes the invitation and its index entries.
-    pub(super) fn remove(&self, effects: &mut Effects) {
+    pub(crate) fn remove(&self, effects: &mut Effects) {
         for key in self.keys() {
             effects.delete(INVITED, key);
         }
@@ -190,12 +203,12 @@ impl StoredInvitation {
 }
 
 /// The query for a batch of the invitations that earlier versions have stored.
-pub(super) fn query_legacy() -> StoreQuery {
+pub(crate) fn query_legacy() -> StoreQuery {
     StoreQuery::Records { collection: BY_TOKEN, after: None, limit: BATCH_SIZE as u32 }
 }
 
 /// Stores the invitations in the result of [`query_legacy`] in the current format. Returns whether there were any.
-pub(super) fn migrate(query_result: Option<&QueryResult>, effects: &mut Effects) -> bool {
+pub(crate) fn migrate(query_result: Option<&QueryResult>, effects: &mut Effects) -> bool {
     for record in records(query_result) {
         if let Some(old) = stored::decode::<StoredInvitation>(&record.value) {
             StoredInvitation { hash: token_hash(&record.key), ..old }.insert(effects);
@@ -244,4 +257,25 @@ fn token_hash(token: &str) -> Box<str> {
 
 fn record_key(hash: &str) -> String {
     format!("token{KEY_SEPARATOR}{hash}")
+}
+
+/// The address that opens an invitation in an app (XEP-0401 4.1, 4.4). If `name` is set, the guest gets the account
+/// `name` at the host. Otherwise, the guest becomes a contact of `contact`, and can also create an account at the
+/// host if `with_account` is set. RFC 5122 2.2: names are percent-encoded.
+pub fn invitation_uri(
+    host: &str,
+    token: &str,
+    name: Option<&str>,
+    contact: Option<&str>,
+    with_account: bool,
+) -> String {
+    match (name, contact) {
+        (Some(name), _) => format!("xmpp:{}@{host}?register;preauth={token}", percent_encode(name)),
+        (None, Some(contact)) => {
+            let ibr = if with_account { ";ibr=y" } else { "" };
+            let (local, domain) = contact.split_once('@').unwrap_or(("", contact));
+            format!("xmpp:{}@{domain}?roster;preauth={token}{ibr}", percent_encode(local))
+        }
+        (None, None) => format!("xmpp:{host}?register;preauth={token}"),
+    }
 }

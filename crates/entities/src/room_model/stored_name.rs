@@ -1,7 +1,7 @@
 //! Reads the name of a room from the store, without loading the room.
 
-use super::RoomConfig;
-use crate::room::collection::ROOM;
+use super::config::RoomConfig;
+use super::records::collection::ROOM;
 use crate::stored;
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_xmpp::BareJid;

@@ -1,9 +1,9 @@
 //! Reads an account's names and picture from the store, so that a list of people loads no account.
 
-use crate::pubsub::model::item::{self, ITEMS};
+use super::records::CREDENTIALS;
+use super::records::collection::{ACCOUNT, STATE};
+use crate::node_model::item::{self, ITEMS};
 use crate::stored;
-use crate::user::CREDENTIALS;
-use crate::user::collection::{ACCOUNT, STATE};
 use serde_json::Value;
 use stentor_engine::{Collection, QueryResult, StoreQuery};
 use stentor_xml::Element;

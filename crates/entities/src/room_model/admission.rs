@@ -1,7 +1,8 @@
 //! The affiliation and the room settings that listeners choose when somebody enters.
 
-use crate::room::lifecycle::{RoomConfig, apply_changes};
-use crate::room::rights::RoomAffiliation;
+use super::config::RoomConfig;
+use super::defaults::apply_changes;
+use super::privileges::RoomAffiliation;
 use crate::scripts::HookResult;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -4,8 +4,9 @@
 //! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
 //! *generation*, and with it all earlier grants. So enabling the account again restores none of them.
 
-use crate::user::collection::{ACCOUNT, STATE};
-use crate::user::{CREDENTIALS, DISABLED};
+use super::disabled::DISABLED;
+use super::records::CREDENTIALS;
+use super::records::collection::{ACCOUNT, STATE};
 use crate::{DomainTable, stored};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{QueryResult, StoreQuery};
@@ -62,7 +63,7 @@ impl AccountStatus {
     }
 }
 
-/// Where and when an administrative role applies. It is part of the account's record [`ROLE`](crate::user::ROLE).
+/// Where and when an administrative role applies. It is part of the account's record [`ROLE`](super::records::ROLE).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RoleScope {
     /// The domain to which the role is limited. It need not be the account's own.

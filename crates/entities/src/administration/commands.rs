@@ -1,0 +1,7 @@
+//! The nodes of the ad-hoc commands for administrators (XEP-0133).
+
+/// The beginning of the nodes of this specification's commands.
+pub const STANDARD_NODES: &str = "http://jabber.org/protocol/admin#";
+
+/// The beginning of the nodes that are named by an operation.
+pub const OPERATION_NODES: &str = "urn:stentor:operation#";
