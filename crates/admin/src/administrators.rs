@@ -1,13 +1,13 @@
 //! Accounts that have a role. The role is a record of the account, so nobody inherits it with the name. The registry
 //! lists these accounts.
 
-use stentor_entities::protocol::accounts::SetRole;
+use stentor_entity_core::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entities::account_model::status::{GrantValidity, RoleScope};
-use stentor_entities::account_model::{ROLE, collection};
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::account_model::status::{GrantValidity, RoleScope};
+use stentor_entity_core::account_model::{ROLE, collection};
+use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
 use crate::registry::{VERSION, decode};

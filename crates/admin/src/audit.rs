@@ -8,7 +8,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_entities::registry::{self, RegistryRequest};
+use stentor_entity_core::registry::{self, RegistryRequest};
 use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 

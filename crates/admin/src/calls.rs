@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{NameChangeNotice, SelfRemovalNotice};
-use stentor_entities::protocol::push::PushRequest;
-use stentor_entities::protocol::scripts::ScriptServiceRequest;
-use stentor_entities::scripts::ScriptAction;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{NameChangeNotice, SelfRemovalNotice};
+use stentor_entity_core::protocol::push::PushRequest;
+use stentor_entity_core::protocol::scripts::ScriptServiceRequest;
+use stentor_entity_core::scripts::ScriptAction;
 use stentor_jobs::webhooks::DueScriptAction;
 use stentor_runtime::CallHandler;
 use stentor_xml::ElementBuilder;

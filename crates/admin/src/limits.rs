@@ -19,7 +19,7 @@ pub const INPUT_BYTES_MAX: usize = 64 << 10;
 pub const LARGE_INPUT_BYTES_MAX: usize = 16 << 20;
 
 /// Values of one input. The longest list is that of a group's members.
-pub const INPUT_VALUES_MAX: usize = 2 * stentor_entities::groups::MEMBERS_MAX;
+pub const INPUT_VALUES_MAX: usize = 2 * stentor_entity_core::groups::MEMBERS_MAX;
 
 /// Levels of an input: an object, and lists in it.
 pub const INPUT_DEPTH_MAX: usize = 2;

@@ -11,7 +11,7 @@ use std::time::Instant;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{CommandReply, FormatLevel};
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
 use crate::inputs::AccountJid;

@@ -1,8 +1,8 @@
 //! Requests in an account's name. The account handles them like those of its clients, so the same rules apply.
 
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::operators::OnBehalfRequest;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition};
 

@@ -6,7 +6,7 @@
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{CommandReply, FormatLevel};
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, RECOVERY_CODE_COUNT};

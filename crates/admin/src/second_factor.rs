@@ -8,7 +8,7 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use stentor_engine::FormatLevel;
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use subtle::ConstantTimeEq as _;
 

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use stentor_engine::{CommandReply, EntityKey, FormatLevel, QueryResult, StoreQuery, StoredRecord};
-use stentor_entities::submission::{
+use stentor_entity_core::submission::{
     RECEIPTS, StanzaSubmission, SubmissionReceipt, node_created_at, node_creation_query,
 };
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};

@@ -7,7 +7,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::CommandReply;
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::registry::RegistryRequest;
 use subtle::ConstantTimeEq;
 
 use crate::limits::TOKENS_MAX;

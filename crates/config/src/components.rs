@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use stentor_entities::{ComponentPrivileges, IqAccess, PresenceAccess};
+use stentor_entity_core::{ComponentPrivileges, IqAccess, PresenceAccess};
 use stentor_xmpp::IqType;
 
 use super::by_domain::DomainMapRule;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use stentor_entities::{HostProfile, RoomCreators};
+use stentor_entity_core::{HostProfile, RoomCreators};
 use stentor_logins::LoginSettings;
 
 use super::auth::{AuthConfig, MECHANISMS, MechanismSetting};

@@ -297,7 +297,7 @@ impl Config {
     }
 
     /// All settings of a host: its own section, or its profile.
-    pub fn host_config(&self, host: &stentor_entities::VirtualHost) -> Option<HostConfig> {
+    pub fn host_config(&self, host: &stentor_entity_core::VirtualHost) -> Option<HostConfig> {
         match host.profile_name() {
             Some(name) => Some(self.profile(name)?.host_config(&host.domain)),
             None => self.hosts.iter().find(|listed| *listed.domain == *host.domain).cloned(),

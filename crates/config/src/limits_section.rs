@@ -1,6 +1,6 @@
 //! `[limits]`: what one peer or account may use.
 
-use stentor_entities::{NodeLimits, UserLimits};
+use stentor_entity_core::{NodeLimits, UserLimits};
 use stentor_net::{AddressLimits, SessionLimits};
 use stentor_xmpp::BareJid;
 

@@ -16,7 +16,7 @@ use crate::limits::PROFILES_MAX;
 /// The profile of a domain that names none. It exists even if the file has no section for it.
 pub const DEFAULT_PROFILE: &str = "default";
 /// Stands for the domain in the names of a profile's files.
-const DOMAIN_PLACEHOLDER: &str = stentor_entities::HostProfile::DOMAIN_PLACEHOLDER;
+const DOMAIN_PLACEHOLDER: &str = stentor_entity_core::HostProfile::DOMAIN_PLACEHOLDER;
 /// Settings of a host that several domains cannot share.
 const HOST_ONLY_SETTINGS: [&str; 5] =
     ["domain", "rooms_domain", "client_authorities", "client_crls", "client_common_names"];

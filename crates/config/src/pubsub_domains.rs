@@ -1,6 +1,6 @@
 //! `pubsub_domain`: the domains of a host's publish-subscribe services.
 
-use stentor_entities::HostProfile;
+use stentor_entity_core::HostProfile;
 
 use super::cluster::is_label;
 use super::rule::{DomainRule, ListRule};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
-use stentor_entities::scripts::Script;
+use stentor_entity_core::scripts::Script;
 use stentor_scripting::ScriptSource;
 
 use super::Config;

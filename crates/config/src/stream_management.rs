@@ -1,6 +1,6 @@
 //! `[stream_management]`: XEP-0198.
 
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 use super::rule::IntegerRule;
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};

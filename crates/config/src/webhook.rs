@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use stentor_entities::webhooks::WebhookEventKind;
+use stentor_entity_core::webhooks::WebhookEventKind;
 use zeroize::Zeroizing;
 
 use super::Config;

@@ -1,23 +1,25 @@
 //! The kinds of entity: how each is created, and what it exports.
 
-use crate::administration::ledger::Ledger;
-use crate::catalog::{self, DomainCatalog};
-use crate::groups::{self, GroupService};
-use crate::keystore::{self, Keystore};
-use crate::node_model::address;
-use crate::pubsub::node::NodeRelay;
-use crate::registry::{self, AdminRegistry};
-use crate::transfer::ExportStage;
-use crate::webhooks::{WebhookQueue, webhook_name};
-use crate::{AnyEntity, EntityKinds, Hosts, NodeService, RemoteDomain, Room, RoomService, ServiceNode, User};
 use std::sync::Arc;
+use stentor_accounts::User;
 use stentor_engine::{EntityKey, Epoch, StoreQuery};
+use stentor_entity_core::catalog::{self, DomainCatalog};
+use stentor_entity_core::groups::{self, GroupService};
+use stentor_entity_core::keystore::{self, Keystore};
+use stentor_entity_core::node_model::address;
+use stentor_entity_core::registry::{self, AdminRegistry};
+use stentor_entity_core::transfer::ExportStage;
+use stentor_entity_core::webhooks::{WebhookQueue, webhook_name};
+use stentor_entity_core::{AnyEntity, EntityKinds, Hosts, Ledger};
+use stentor_nodes::{NodeRelay, NodeService, ServiceNode};
+use stentor_remote::RemoteDomain;
+use stentor_rooms::{Room, RoomService};
 
 /// All kinds of entity, for [`Hosts::new`].
 pub static KINDS: EntityKinds = EntityKinds {
     create: create_entity,
     export_stages,
-    personal_collections: crate::user::personal_collections,
+    personal_collections: stentor_accounts::personal_collections,
 };
 
 /// Creates the entity of a key. Each kind has one line.
@@ -54,9 +56,9 @@ fn create_entity(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (AnyEntity
 
 fn export_stages(key: &EntityKey) -> &'static [ExportStage] {
     match key {
-        EntityKey::User(_) => &crate::user::EXPORTED,
-        EntityKey::Room(_) => &crate::room::EXPORTED,
-        EntityKey::Node(_) => crate::pubsub::node::EXPORTED,
+        EntityKey::User(_) => &stentor_accounts::EXPORTED,
+        EntityKey::Room(_) => &stentor_rooms::EXPORTED,
+        EntityKey::Node(_) => stentor_nodes::EXPORTED,
         EntityKey::Service(_) | EntityKey::Domain(_) => &[],
     }
 }

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use stentor_config::BlockListConfig;
 use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
-use stentor_entities::HostRules;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::operators::OnBehalfRequest;
+use stentor_entity_core::HostRules;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, ns};
 use tokio::sync::Notify;

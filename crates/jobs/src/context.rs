@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stentor_entities::{DomainState, Hosts};
+use stentor_entity_core::{DomainState, Hosts};
 use stentor_runtime::RuntimeHandle;
 
 use crate::block_lists::BlockListSources;

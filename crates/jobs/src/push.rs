@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stentor_config::Config;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::push::{PushRequest, PushResponse, PushVerdict};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::push::{PushRequest, PushResponse, PushVerdict};
 use stentor_push::{PushApp, PushCallResult};
 use stentor_runtime::LogThrottle;
 use stentor_xmpp::{IqType, Stanza};

@@ -3,7 +3,7 @@
 
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
-use stentor_entities::registry::{self, RECORDS, RegistryRequest};
+use stentor_entity_core::registry::{self, RECORDS, RegistryRequest};
 
 use crate::{ControlError, ControlResult, JobContext};
 

@@ -1,7 +1,7 @@
 //! Requests to entities in the name of the server, with their refusals as errors.
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_entities::protocol::{InternalRequest, IqPayload};
+use stentor_entity_core::protocol::{InternalRequest, IqPayload};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, StanzaError, ns};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::{ArchiveRetention, HostProfile, Hosts, ServedDomain};
+use stentor_entity_core::{ArchiveRetention, HostProfile, Hosts, ServedDomain};
 use stentor_runtime::RuntimeHandle;
 use stentor_runtime::limits::OWNERS_PAGE_SIZE;
 use stentor_store::{OwnerList, StoreError};

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery};
-use stentor_entities::admin_tasks::purge::has_rows;
-use stentor_entities::admin_tasks::{AdminCommand, parse_response};
-use stentor_entities::{Hosts, erasure};
+use stentor_entity_core::admin_tasks::purge::has_rows;
+use stentor_entity_core::admin_tasks::{AdminCommand, parse_response};
+use stentor_entity_core::{Hosts, erasure};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 

@@ -2,7 +2,7 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use stentor_entities::protocol::push::{AppRegistration, PushDevice, PushNotification, PushVerdict};
+use stentor_entity_core::protocol::push::{AppRegistration, PushDevice, PushNotification, PushVerdict};
 use stentor_outbound::HttpClient;
 use tokio::sync::Mutex;
 

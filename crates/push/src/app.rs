@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use serde_json::Value;
-use stentor_entities::protocol::push::{AppRegistration, PushDeviceCheck, PushNotification, PushVerdict};
+use stentor_entity_core::protocol::push::{AppRegistration, PushDeviceCheck, PushNotification, PushVerdict};
 use stentor_outbound::{DestinationPolicy, HttpClient, Request, Response};
 
 use crate::PushCallResult;

@@ -1,7 +1,7 @@
 //! The parts of a notification that all services share, and the options of MongooseIM's apps.
 
 use serde_json::{Map, Value, json};
-use stentor_entities::protocol::push::{PushDevice, PushNotification};
+use stentor_entity_core::protocol::push::{PushDevice, PushNotification};
 
 use crate::limits::{PAYLOAD_BYTES_MAX, TIME_TO_LIVE};
 

@@ -2,16 +2,15 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use stentor_entities::protocol::push::{PushDevice, PushNotification, PushVerdict};
+use stentor_entity_core::protocol::push::{PushDevice, PushNotification, PushVerdict};
 use stentor_outbound::HttpClient;
 use tokio::sync::Mutex;
 
-use crate::PushCallResult;
-use crate::apns;
 use crate::app::{now, post};
 use crate::content::{alert, data, is_urgent, serialize_within_limit, time_to_live, title};
 use crate::jwt::JwtSigner;
 use crate::limits::DEVICE_ID_BYTES_MAX;
+use crate::{PushCallResult, apns};
 
 const URL: &str = "https://fcm.googleapis.com";
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";

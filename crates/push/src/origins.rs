@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use stentor_entities::protocol::push::PushVerdict;
+use stentor_entity_core::protocol::push::PushVerdict;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::PushCallResult;

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use stentor_entities::protocol::push::PushVerdict;
+use stentor_entity_core::protocol::push::PushVerdict;
 use stentor_outbound::{Response, retry_after};
 
 use crate::limits::{DISPLAYED_CHARS_MAX, RATE_LIMIT_PAUSE, RETRY_AFTER_MAX};

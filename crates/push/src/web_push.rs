@@ -8,7 +8,7 @@ use ring::error::Unspecified;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::json;
-use stentor_entities::protocol::push::{PushDevice, PushNotification, PushVerdict};
+use stentor_entity_core::protocol::push::{PushDevice, PushNotification, PushVerdict};
 use stentor_outbound::{DestinationPolicy, HttpClient, Uri};
 
 use crate::PushCallResult;

@@ -10,8 +10,8 @@ use stentor_auth::{
     AuthBackendError, Credential, CredentialFuture, CredentialLookup, CredentialSource, KnownClient,
 };
 use stentor_engine::{EntityKey, GateError, QueryResult, StoreQuery};
-use stentor_entities::account_model::status::generation_queries;
-use stentor_entities::account_model::{CREDENTIALS, DISABLED, GUEST_CREDENTIALS, collection};
+use stentor_entity_core::account_model::status::generation_queries;
+use stentor_entity_core::account_model::{CREDENTIALS, DISABLED, GUEST_CREDENTIALS, collection};
 use stentor_store::QueryRequest;
 use stentor_xmpp::BareJid;
 use tokio::sync::oneshot;

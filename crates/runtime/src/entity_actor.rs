@@ -13,7 +13,7 @@ use stentor_engine::{
     CommitOffer, EntityFailure, EntityKey, EntitySupervisor, Epoch, MailboxGate, ShellOutput,
     SupervisorAction, SupervisorMessage,
 };
-use stentor_entities::AnyEntity;
+use stentor_entity_core::AnyEntity;
 use stentor_store::WriteCork;
 
 /// A message for an entity's mailbox. An event counts towards the arbiter's backlog until it is handled.

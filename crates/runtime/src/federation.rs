@@ -10,7 +10,7 @@ use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, PeerCommand, PeerDisconnect, PeerEvent,
     RequestId,
 };
-use stentor_entities::{InboundDispatch, InboundQueue, RouteTarget};
+use stentor_entity_core::{InboundDispatch, InboundQueue, RouteTarget};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError};
 use tokio::sync::oneshot;
 

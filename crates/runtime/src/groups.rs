@@ -2,7 +2,7 @@
 
 use crate::RuntimeHandle;
 use stentor_engine::{EntityKey, QueryResult};
-use stentor_entities::groups::{
+use stentor_entity_core::groups::{
     self, GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember, account_created_at, account_query,
 };
 use stentor_xmpp::BareJid;

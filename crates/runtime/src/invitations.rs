@@ -2,8 +2,8 @@
 
 use crate::RuntimeHandle;
 use stentor_engine::{CommandReply, EntityKey};
-use stentor_entities::account_model::invitations::invitation_id;
-use stentor_entities::admin_tasks::{AdminCommand, InvitationPage, parse_response};
+use stentor_entity_core::account_model::invitations::invitation_id;
+use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, parse_response};
 use stentor_xmpp::BareJid;
 
 impl RuntimeHandle {

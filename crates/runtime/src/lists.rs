@@ -55,9 +55,9 @@ impl RuntimeHandle {
 
 #[cfg(test)]
 mod tests {
-    use stentor_entities::account_model::SUSPENDED;
-    use stentor_entities::account_model::collection::ONLINE;
-    use stentor_entities::room_model::collection::OCCUPANTS;
+    use stentor_entity_core::account_model::SUSPENDED;
+    use stentor_entity_core::account_model::collection::ONLINE;
+    use stentor_entity_core::room_model::collection::OCCUPANTS;
     use stentor_store::PreloadReason;
 
     #[test]

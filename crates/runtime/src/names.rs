@@ -2,7 +2,7 @@
 
 use crate::start::RuntimeHandle;
 use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::account_model::invitations::{
+use stentor_entity_core::account_model::invitations::{
     reserved_lookalikes_query, reserved_name_query, reserved_names,
 };
 use stentor_store::{OwnerList, StoreError, skeleton_digest};

@@ -3,8 +3,8 @@
 use crate::late_handler::LateHandler;
 use crate::start::{RuntimeHandle, RuntimeShared};
 use stentor_engine::{EntityKey, Epoch, WriteSet};
-use stentor_entities::account_model::UploadCleanup;
-use stentor_entities::account_model::status::GrantValidity;
+use stentor_entity_core::account_model::UploadCleanup;
+use stentor_entity_core::account_model::status::GrantValidity;
 use stentor_store::CommitResult;
 use stentor_xmpp::BareJid;
 

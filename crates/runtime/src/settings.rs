@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use stentor_cluster::arbiter::ArbiterDriver;
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{EntityCommand, EntityEvent, RequestId};
-use stentor_entities::{DomainTable, Hosts, VirtualHost};
+use stentor_entity_core::{DomainTable, Hosts, VirtualHost};
 
 pub(crate) struct LiveSettings {
     hosts: ArcSwap<Hosts>,

@@ -26,7 +26,7 @@ use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, Histogram, MemberId, QueryResult, RoutingTable,
     Slot, StoreQuery,
 };
-use stentor_entities::Hosts;
+use stentor_entity_core::Hosts;
 use stentor_store::{QueryRequest, Store, StoreFailure};
 use stentor_xmpp::{BareJid, Stanza};
 use tokio::sync::{Semaphore, oneshot, watch};

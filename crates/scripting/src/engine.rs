@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{AnyUserData, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 use serde_json::Value as Json;
-use stentor_entities::protocol::is_internal;
-use stentor_entities::scripts::{CompiledScript, HookCall, ScriptHook, ScriptManifest};
-use stentor_entities::webhooks::WebhookEventKind;
+use stentor_entity_core::protocol::is_internal;
+use stentor_entity_core::scripts::{CompiledScript, HookCall, ScriptHook, ScriptManifest};
+use stentor_entity_core::webhooks::WebhookEventKind;
 
 use crate::budget::ExecutionBudget;
 use crate::json::{from_luau, to_luau};

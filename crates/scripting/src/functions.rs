@@ -11,7 +11,7 @@ use mlua::{
 };
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
-use stentor_entities::scripts::{ScriptAction, WebRequest};
+use stentor_entity_core::scripts::{ScriptAction, WebRequest};
 use stentor_xmpp::Jid;
 
 use crate::engine::{RunningCall, truncate_text};

@@ -9,7 +9,7 @@ use std::fmt;
 use mlua::{Error, Lua, Result, Table, Value};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value as Json};
-use stentor_entities::scripts::quote_long_integers;
+use stentor_entity_core::scripts::quote_long_integers;
 
 use crate::limits::{JSON_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 

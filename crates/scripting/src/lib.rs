@@ -1,4 +1,4 @@
-//! Runs operators' scripts, which are written in Luau. [`stentor_entities::scripts`] decides when they run, and what
+//! Runs operators' scripts, which are written in Luau. [`stentor_entity_core::scripts`] decides when they run, and what
 //! becomes of their work.
 //!
 //! - `engine.rs` has one interpreter for each script and thread, and runs a call in it.
@@ -33,7 +33,7 @@ mod warnings;
 use std::sync::Arc;
 
 use serde_json::Value;
-use stentor_entities::scripts::{CompiledScript, ScriptManifest};
+use stentor_entity_core::scripts::{CompiledScript, ScriptManifest};
 
 /// A script's text, and what its settings give it.
 #[derive(Clone, Copy, Debug)]

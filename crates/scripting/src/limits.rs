@@ -1,4 +1,4 @@
-//! The limits of the interpreter. Those of values and actions are in `stentor_entities::scripts`.
+//! The limits of the interpreter. Those of values and actions are in `stentor_entity_core::scripts`.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use mlua::{BorrowedStr, Error, Lua, Result, Table, UserData, UserDataFields, UserDataMethods};
-use stentor_entities::scripts::XHTML_IM;
+use stentor_entity_core::scripts::XHTML_IM;
 use stentor_xml::{ElementContent, ElementRef};
 use stentor_xmpp::{Jid, Stanza, StanzaType, ns};
 

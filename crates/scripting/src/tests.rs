@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use stentor_entities::scripts::{HookCall, Script, ScriptHook};
+use stentor_entity_core::scripts::{HookCall, Script, ScriptHook};
 use stentor_xmpp::Stanza;
 
 use crate::{ScriptSource, compile, warnings};

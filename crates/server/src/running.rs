@@ -9,7 +9,7 @@ use stentor_admin::operations::process::LogWarning;
 use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{CallerQuotas, ControlError, OperationResult, ProcessControl, ServerPhase};
 use stentor_config::{Config, ConfigDiff, settings_digest};
-use stentor_entities::{HostRules, Hosts};
+use stentor_entity_core::{HostRules, Hosts};
 use stentor_jobs::certificates::KeystoreSettings;
 use stentor_jobs::domains::check_configuration;
 use stentor_jobs::providers::ProviderTable;

@@ -11,7 +11,7 @@ use stentor_admin::{AdminContext, CallerQuotas, ProcessControl, ServerPhase};
 use stentor_auth::ServerSecret;
 use stentor_cluster::MembershipEnd;
 use stentor_config::{Config, settings_digest};
-use stentor_entities::Hosts;
+use stentor_entity_core::Hosts;
 use stentor_jobs::bytestreams::BytestreamProxy;
 use stentor_jobs::certificates::Keystore;
 use stentor_jobs::domains::{CatalogSync, LocalMembership};

@@ -16,7 +16,7 @@ use stentor_cluster::SessionEnd;
 use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{EntityEvent, EntityKey, SessionKey, SupervisorMessage, ToSession};
-use stentor_entities::Hosts;
+use stentor_entity_core::Hosts;
 
 /// An arbiter of a simulated member.
 #[derive(Debug)]

@@ -15,8 +15,9 @@ use stentor_engine::{
     CommitError, CommitOutcome, EntityCommand, EntityEvent, EntityKey, FormatLevel, InjectedBugs,
     LaneScheduler, MemberId, RoutingTable, WriteBatch,
 };
-use stentor_entities::{
-    ArchiveRetention, HostProfile, Hosts, InboundDispatch, InboundQueue, KINDS, UserLimits, VirtualHost,
+use stentor_entities::KINDS;
+use stentor_entity_core::{
+    ArchiveRetention, HostProfile, Hosts, InboundDispatch, InboundQueue, UserLimits, VirtualHost,
 };
 use stentor_store::{LaneId, reject_orphans};
 

@@ -7,7 +7,7 @@ use crate::context::{ProcessId, SimContext, SimMessageId};
 use crate::member::DOMAIN;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, Epoch, PeerCommand};
-use stentor_entities::FederationConfig;
+use stentor_entity_core::FederationConfig;
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The domain of the other cluster.

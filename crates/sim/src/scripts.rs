@@ -9,10 +9,10 @@ use crate::context::{MemberEvent, SimContext, SimMessageId};
 use serde_json::Value;
 use std::sync::Arc;
 use stentor_engine::{EntityEvent, EntityKey, QueryResult, StoreQuery};
-use stentor_entities::account_model::collection::STATE;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
-use stentor_entities::scripts::{
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_entity_core::scripts::{
     CompiledScript, HookCall, Script, ScriptAction, ScriptHook, ScriptManifest, ScriptValue, WebRequest,
 };
 use stentor_xmpp::{IqType, Stanza};

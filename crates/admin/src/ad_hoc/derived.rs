@@ -1,7 +1,7 @@
 //! The ad-hoc command of an operation: its fields as a data form, and its output as the command line prints it.
 
-use stentor_entities::OPERATION_NODES;
-use stentor_entities::xep_0004_forms::{self as forms, SubmittedForm};
+use stentor_entity_core::OPERATION_NODES;
+use stentor_entity_core::xep_0004_forms::{self as forms, SubmittedForm};
 use stentor_xml::Element;
 
 use crate::{

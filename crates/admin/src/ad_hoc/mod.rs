@@ -8,8 +8,8 @@ mod xep_0133;
 
 use std::sync::Arc;
 
-use stentor_entities::xep_0004_forms::SubmittedForm;
-use stentor_entities::{OPERATION_NODES, STANDARD_NODES};
+use stentor_entity_core::xep_0004_forms::SubmittedForm;
+use stentor_entity_core::{OPERATION_NODES, STANDARD_NODES};
 use stentor_runtime::CallHandler;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, ns};

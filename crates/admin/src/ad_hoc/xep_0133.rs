@@ -4,7 +4,7 @@
 //! No operation serves the message of the day, idle users, a list of allowed addresses, a restart or a shutdown.
 
 use serde_json::{Value, json};
-use stentor_entities::xep_0004_forms::{self as forms, FormField, SubmittedForm};
+use stentor_entity_core::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{Jid, ns};
 

@@ -89,7 +89,7 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use stentor_entities::webhooks::WebhookEventKind;
+    use stentor_entity_core::webhooks::WebhookEventKind;
 
     use super::*;
 

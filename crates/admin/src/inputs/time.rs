@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use stentor_entities::admin_tasks::{format_timestamp, parse_timestamp};
+use stentor_entity_core::admin_tasks::{format_timestamp, parse_timestamp};
 
 use super::text_input;
 use crate::AdminContext;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
-use stentor_entities::registry::RegistryRequest;
+use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::{BareJid, is_guest};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entities::account_model::profile::ProfileSummary;
-use stentor_entities::registry::{self, RECORDS, RegistryRequest};
+use stentor_entity_core::account_model::profile::ProfileSummary;
+use stentor_entity_core::registry::{self, RECORDS, RegistryRequest};
 use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use stentor_entities::account_model::profile::ProfileSummary;
-use stentor_entities::fold_for_search;
+use stentor_entity_core::account_model::profile::ProfileSummary;
+use stentor_entity_core::fold_for_search;
 use stentor_xmpp::BareJid;
 
 use crate::limits::{NAME_TERM_BYTES_MAX, NAME_TERMS_MAX};

@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::account_model::{DISABLED, collection};
+use stentor_entity_core::account_model::{DISABLED, collection};
 use stentor_xmpp::BareJid;
 
 use super::tokens::limit;

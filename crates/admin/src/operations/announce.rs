@@ -4,7 +4,7 @@ use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
+use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
 use tokio::time::{Instant, sleep_until};
 
 use crate::cli::{CliError, CliSession, plural};

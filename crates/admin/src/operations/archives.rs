@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
-use stentor_entities::ArchivedMessage;
+use stentor_entity_core::ArchivedMessage;
 use stentor_runtime::RuntimeHandle;
 
 use crate::cli::{CliError, CliSession, plural, write};
@@ -139,7 +139,7 @@ impl Operation for Delete {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeletedMessageCount> {
         let end = self.time().map_or(Ok(LogId::END), |time| {
             let message = format!("{time:?} is not a valid time; use the format 2026-01-31T12:00:00Z");
-            stentor_entities::first_log_id_at(&time).ok_or_else(|| ControlError::refused(message))
+            stentor_entity_core::first_log_id_at(&time).ok_or_else(|| ControlError::refused(message))
         })?;
         let jid = self.jid.0;
         context.send_command(&jid, EntityCommand::Describe).await?;

@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
-use stentor_entities::registry;
+use stentor_entity_core::registry;
 
 use crate::audit::{AuditEvent, AuditOutcome, AuditRecord, index};
 use crate::cli::{CliError, CliSession, command_name, table};

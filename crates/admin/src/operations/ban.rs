@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::purge::{self, PurgeCommand, PurgeResult, WithholdResult};
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{self, PurgeCommand, PurgeResult, WithholdResult};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
@@ -128,7 +128,7 @@ impl Operation for Ban {
         if is_local {
             self.disable_account(context, caller, &mut report).await?;
         } else if !self.dry_run {
-            let ban = |rules: &mut stentor_entities::HostRules| {
+            let ban = |rules: &mut stentor_entity_core::HostRules| {
                 rules.banned.insert(self.jid.to_string());
                 Ok(())
             };

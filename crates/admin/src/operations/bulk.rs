@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::account_model::{CREDENTIALS, collection};
+use stentor_entity_core::account_model::{CREDENTIALS, collection};
 use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_runtime::PasswordOrigin;
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};

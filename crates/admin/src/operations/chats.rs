@@ -4,9 +4,9 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityCommand;
-use stentor_entities::mentioning_message;
-use stentor_entities::protocol::archive::{DeleteArchived, DeletionTarget};
-use stentor_entities::protocol::conversations::{ChatSummary, ListChats};
+use stentor_entity_core::mentioning_message;
+use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
+use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats};
 use stentor_xmpp::Stanza;
 
 use super::archives::{ArchiveEntry, DeletedMessageCount};

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::remote;
+use stentor_entity_core::protocol::remote;
 
 use super::s2s::links;
 use crate::cli::table;

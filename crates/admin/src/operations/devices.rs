@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::accounts::{DeviceInfo, ListDevices, RemoveDevice};
+use stentor_entity_core::protocol::accounts::{DeviceInfo, ListDevices, RemoveDevice};
 use stentor_xmpp::BareJid;
 
 use super::sessions;

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::Hosts;
+use stentor_entity_core::Hosts;
 use stentor_net::federation::FederationDiagnostics;
 
 use super::s2s::{ReachabilityReport, reachability_report};

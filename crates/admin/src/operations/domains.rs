@@ -8,7 +8,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::{DEFAULT_PROFILE, certificate_problems, is_label};
-use stentor_entities::{DomainState, RemovalStep, VirtualHost};
+use stentor_entity_core::{DomainState, RemovalStep, VirtualHost};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 

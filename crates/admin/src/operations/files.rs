@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::admin_tasks::format_timestamp;
+use stentor_entity_core::admin_tasks::format_timestamp;
 use stentor_http::{UploadAdmin, UploadAdminError, UploadedFile, stored_file_name};
 use stentor_xmpp::BareJid;
 

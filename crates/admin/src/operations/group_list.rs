@@ -3,7 +3,7 @@
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::groups::{CONTACTS_MAX, GroupRecord};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use crate::cli::{CliError, CliSession, plural, table};

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
 use stentor_xmpp::BareJid;
 
 use crate::audit::list_addresses;

@@ -5,9 +5,9 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
-use stentor_entities::protocol::rooms::{ClearRoomHistory, ClearedBatch};
-use stentor_entities::protocol::{InternalElement, IqPayload};
-use stentor_entities::{ArchiveIds, ArchivedMessage, FullTextFilter};
+use stentor_entity_core::protocol::rooms::{ClearRoomHistory, ClearedBatch};
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
+use stentor_entity_core::{ArchiveIds, ArchivedMessage, FullTextFilter};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, ns};
 

@@ -12,8 +12,8 @@ use percent_encoding::percent_decode_str;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, StoreQuery};
-use stentor_entities::account_model::invitations::{invitation_id, invitation_probe};
-use stentor_entities::admin_tasks::{AdminCommand, InvitationPage, InvitationSummary, format_timestamp};
+use stentor_entity_core::account_model::invitations::{invitation_id, invitation_probe};
+use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationSummary, format_timestamp};
 use stentor_xmpp::BareJid;
 
 use super::bulk::exists;

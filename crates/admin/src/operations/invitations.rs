@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::RegistrationPolicy;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_entities::account_model::invitations::{invitation_id, invitation_uri};
-use stentor_entities::protocol::invitations::{CreateInvitation, RedeemInvitation};
+use stentor_entity_core::account_model::invitations::{invitation_id, invitation_uri};
+use stentor_entity_core::protocol::invitations::{CreateInvitation, RedeemInvitation};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 

@@ -6,7 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_auth::{CredentialLookup, Iterations, PasswordCheck, PasswordForms, ProviderLogin};
-use stentor_entities::scripts::ScriptHook;
+use stentor_entity_core::scripts::ScriptHook;
 use stentor_logins::{
     LoginProvider, LoginTrace, ProviderIdentity, ProviderLoginError, ProviderUnavailableError,
     ProviderUserStatus,

@@ -7,8 +7,8 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
-use stentor_entities::protocol::accounts::{AccountRooms, ListAccountGroups, ListAccountRooms};
-use stentor_entities::room_model::{affiliation_query, is_room_member};
+use stentor_entity_core::protocol::accounts::{AccountRooms, ListAccountGroups, ListAccountRooms};
+use stentor_entity_core::room_model::{affiliation_query, is_room_member};
 use stentor_xmpp::BareJid;
 
 use super::contacts::AddressEntry;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::check_node_option_range;
-use stentor_entities::xep_0004_forms::{self as forms, FormField};
+use stentor_entity_core::check_node_option_range;
+use stentor_entity_core::xep_0004_forms::{self as forms, FormField};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
 

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::accounts::CreateReset;
+use stentor_entity_core::protocol::accounts::CreateReset;
 
 use crate::cli::plural;
 use crate::inputs::AccountJid;

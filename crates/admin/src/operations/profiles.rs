@@ -5,7 +5,7 @@ use data_encoding::BASE64;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::account_model::profile::{AVATAR_DATA_NODE, NICK_NODE};
+use stentor_entity_core::account_model::profile::{AVATAR_DATA_NODE, NICK_NODE};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::VCARD;
 use stentor_xmpp::{BareJid, IqType, ns};

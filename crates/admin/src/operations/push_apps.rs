@@ -4,7 +4,7 @@ use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::protocol::push::{ListAppRegistrations, PushNotification, PushRequest, PushVerdict};
+use stentor_entity_core::protocol::push::{ListAppRegistrations, PushNotification, PushRequest, PushVerdict};
 use stentor_jobs::push::result_name;
 
 use crate::cli::{CliError, CliSession, table};

@@ -7,8 +7,8 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entities::admin_tasks::reports::{self, UserReport};
-use stentor_entities::admin_tasks::{AdminCommand, format_timestamp};
+use stentor_entity_core::admin_tasks::reports::{self, UserReport};
+use stentor_entity_core::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_jobs::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
 use stentor_xmpp::BareJid;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::HostRules;
-use stentor_entities::room_model::room_defaults;
+use stentor_entity_core::HostRules;
+use stentor_entity_core::room_model::room_defaults;
 
 use super::room_settings::{SettingAssignment, changes};
 use crate::cli::table;

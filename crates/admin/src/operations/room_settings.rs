@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use stentor_engine::EntityKey;
-use stentor_entities::room_model::check_room_settings;
-use stentor_entities::xep_0004_forms::{self as forms, FormField, SubmittedForm};
+use stentor_entity_core::room_model::check_room_settings;
+use stentor_entity_core::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, ns};
 
@@ -15,7 +15,7 @@ use crate::submit::to_control_error;
 use crate::{AdminContext, ControlError};
 
 /// The prefixes of settings in a room's form.
-const PREFIXES: [&str; 3] = ["muc#roomconfig_", "muc#", stentor_entities::room_model::OWN_FIELDS];
+const PREFIXES: [&str; 3] = ["muc#roomconfig_", "muc#", stentor_entity_core::room_model::OWN_FIELDS];
 /// The settings that list people. They have no typed key.
 const AFFILIATION_SETTINGS: [&str; 2] = ["roomadmins", "roomowners"];
 

@@ -1,10 +1,10 @@
 //! `stentor room`. The server sends a room the requests that its owners would send.
 
 use std::collections::BTreeMap;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::rooms::CreateRoom;
-use stentor_entities::room_model::collection::OCCUPANTS;
-use stentor_entities::xep_0004_forms::SubmittedForm;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::rooms::CreateRoom;
+use stentor_entity_core::room_model::collection::OCCUPANTS;
+use stentor_entity_core::xep_0004_forms::SubmittedForm;
 
 use clap::Args;
 use futures_util::future::join_all;

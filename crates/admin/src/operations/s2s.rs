@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 use std::time::Duration;
-use stentor_entities::protocol::remote::{self, RemoteLinkInfo, RemoteLinkList};
-use stentor_entities::protocol::{InternalElement, InternalRequest};
+use stentor_entity_core::protocol::remote::{self, RemoteLinkInfo, RemoteLinkList};
+use stentor_entity_core::protocol::{InternalElement, InternalRequest};
 
 use clap::Args;
 use schemars::JsonSchema;

@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::BlockListConfig;
-use stentor_entities::HostRules;
+use stentor_entity_core::HostRules;
 use stentor_xmpp::Jid;
 
 use crate::cli::{plural, table};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::Hosts;
-use stentor_entities::scripts::{Script, ScriptMetricDetails};
+use stentor_entity_core::Hosts;
+use stentor_entity_core::scripts::{Script, ScriptMetricDetails};
 
 use super::overview;
 use crate::cli::table;

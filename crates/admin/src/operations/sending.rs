@@ -6,8 +6,8 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::protocol::accounts::ListAccountRooms;
-use stentor_entities::protocol::is_internal;
+use stentor_entity_core::protocol::accounts::ListAccountRooms;
+use stentor_entity_core::protocol::is_internal;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaKind, ns};
 

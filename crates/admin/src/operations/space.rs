@@ -5,7 +5,7 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
-use stentor_entities::admin_tasks::storage_usage::StorageUsage;
+use stentor_entity_core::admin_tasks::storage_usage::StorageUsage;
 use tokio::sync::Semaphore;
 
 use super::files;

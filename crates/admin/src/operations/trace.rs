@@ -4,10 +4,10 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
-use stentor_entities::admin_tasks::trace::{
+use stentor_entity_core::admin_tasks::trace::{
     self, DeliveryStage, MESSAGES_MAX, MessageTrace, TraceView, WATCH_MINUTES,
 };
-use stentor_entities::admin_tasks::{AdminCommand, format_timestamp};
+use stentor_entity_core::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_xmpp::BareJid;
 
 use crate::inputs::AccountOrDomainJid;

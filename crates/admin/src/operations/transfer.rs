@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use stentor_config::MechanismSetting;
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entities::groups::GroupImport;
-use stentor_entities::transfer::{
+use stentor_entity_core::groups::GroupImport;
+use stentor_entity_core::transfer::{
     export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
 };
-use stentor_entities::{ArchiveRetention, DomainRole, erasure, transfer as stored};
+use stentor_entity_core::{ArchiveRetention, DomainRole, erasure, transfer as stored};
 use stentor_transfer::{
     ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
     TransferRecordKind,

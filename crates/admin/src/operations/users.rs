@@ -1,8 +1,8 @@
 //! `stentor user`: creates, changes and removes accounts.
 
 use std::time::Instant;
-use stentor_entities::account_model::status::{SelfRemovalError, check_self_removal};
-use stentor_entities::protocol::accounts;
+use stentor_entity_core::account_model::status::{SelfRemovalError, check_self_removal};
+use stentor_entity_core::protocol::accounts;
 
 use clap::Args;
 use schemars::JsonSchema;

@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_config::WebhookConfig;
-use stentor_entities::webhooks::backlog::QueueHead;
-use stentor_entities::webhooks::{QUEUE_COUNT, WebhookEvent, queue_key};
+use stentor_entity_core::webhooks::backlog::QueueHead;
+use stentor_entity_core::webhooks::{QUEUE_COUNT, WebhookEvent, queue_key};
 use stentor_jobs::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
 
 use crate::cli::table;

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entities::HostRules;
+use stentor_entity_core::HostRules;
 
 use super::announce::validate_text;
 use crate::inputs::DomainInput;

@@ -27,8 +27,8 @@ use stentor_engine::{
     Epoch, FromSession, MemberId, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult, RequestId,
     SessionKey, Shell, ShellOutput, StreamId, ToSession, WriteBatch,
 };
-use stentor_entities::protocol::accounts::is_account_notice;
-use stentor_entities::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
+use stentor_entity_core::protocol::accounts::is_account_notice;
+use stentor_entity_core::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
 use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
@@ -150,7 +150,7 @@ impl Scenario {
     pub(crate) fn come_online(&mut self, clients: &[&str]) {
         for client in clients {
             let bare = bare(client);
-            if self.records(bare.as_str(), stentor_entities::account_model::collection::ACCOUNT) == 0 {
+            if self.records(bare.as_str(), stentor_entity_core::account_model::collection::ACCOUNT) == 0 {
                 self.account(bare.as_str());
             }
             self.connects(client);

@@ -2,8 +2,8 @@
 
 use stentor_config::covers_domain;
 use stentor_engine::{CommandReply, QueryResult, StoreQuery};
-use stentor_entities::DomainState;
-use stentor_entities::keystore::{self, RECORDS};
+use stentor_entity_core::DomainState;
+use stentor_entity_core::keystore::{self, RECORDS};
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::prepare_domainpart;
 use x509_parser::prelude::{FromDer, X509Certificate};

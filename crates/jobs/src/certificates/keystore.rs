@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rustls::sign::CertifiedKey;
 use stentor_config::{Config, read_gossip_keys};
 use stentor_engine::{CommandReply, LogId};
-use stentor_entities::keystore;
+use stentor_entity_core::keystore;
 use stentor_runtime::RuntimeHandle;
 use tokio::sync::{Mutex, broadcast};
 use tokio::time::{Instant, sleep};

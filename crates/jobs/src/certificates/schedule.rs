@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use stentor_config::Config;
-use stentor_entities::{DomainState, VirtualHost};
+use stentor_entity_core::{DomainState, VirtualHost};
 
 use super::Keystore;
 use super::limits::{
@@ -194,7 +194,7 @@ impl OrderSchedule {
 mod tests {
     use std::path::Path;
 
-    use stentor_entities::HostProfile;
+    use stentor_entity_core::HostProfile;
 
     use super::OrderReason::{First, MissingNames, Renewal, Requested};
     use super::*;

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::sign::CertifiedKey;
 use stentor_engine::{DecodeError, LogId, QueryResult, StoreQuery};
-use stentor_entities::keystore::{self, RECORDS};
+use stentor_entity_core::keystore::{self, RECORDS};
 use stentor_store::Store;
 
 use super::limits::KEYSTORE_PAGE_SIZE;

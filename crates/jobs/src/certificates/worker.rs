@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_engine::FormatLevel;
-use stentor_entities::{DomainRecord, DomainState, keystore};
+use stentor_entity_core::{DomainRecord, DomainState, keystore};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::yield_now;

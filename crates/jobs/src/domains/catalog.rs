@@ -4,8 +4,8 @@ use stentor_config::DEFAULT_PROFILE;
 use stentor_engine::{
     DecodeError, EntityKey, LogId, LogRow, MemberId, QueryResult, StoreQuery, StoredRecord,
 };
-use stentor_entities::catalog::{self, CatalogChange, DOMAINS, RULES, SALT};
-use stentor_entities::{DomainRecord, DomainState, DomainTable, HostRules, RemovalStep};
+use stentor_entity_core::catalog::{self, CatalogChange, DOMAINS, RULES, SALT};
+use stentor_entity_core::{DomainRecord, DomainState, DomainTable, HostRules, RemovalStep};
 use stentor_runtime::RuntimeHandle;
 use stentor_store::{LaneId, QueryRequest, SharedStore, Store, StoreError};
 use tokio::sync::oneshot;

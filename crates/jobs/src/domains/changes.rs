@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use stentor_engine::{CommandReply, FormatLevel, LogId};
-use stentor_entities::catalog::{self, CatalogChange};
-use stentor_entities::{DomainRecord, DomainState, Hosts, RemovalStep, VirtualHost};
+use stentor_entity_core::catalog::{self, CatalogChange};
+use stentor_entity_core::{DomainRecord, DomainState, Hosts, RemovalStep, VirtualHost};
 use stentor_xmpp::prepare_domainpart;
 use tokio::time::sleep;
 

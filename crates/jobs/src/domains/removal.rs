@@ -6,8 +6,8 @@
 
 use futures_util::{StreamExt, stream};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
-use stentor_entities::catalog::ADDRESS;
-use stentor_entities::{DomainState, RemovalStep, VirtualHost, erasure};
+use stentor_entity_core::catalog::ADDRESS;
+use stentor_entity_core::{DomainState, RemovalStep, VirtualHost, erasure};
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use stentor_entities::HostRules;
-use stentor_entities::catalog::CatalogChange;
+use stentor_entity_core::HostRules;
+use stentor_entity_core::catalog::CatalogChange;
 use tokio::time::sleep;
 
 use super::CatalogSync;

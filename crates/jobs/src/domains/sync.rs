@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use stentor_engine::LogId;
-use stentor_entities::{DomainRecord, DomainTable, Hosts};
+use stentor_entity_core::{DomainRecord, DomainTable, Hosts};
 use stentor_runtime::{KeyDeriver, RuntimeHandle};
 use tokio::sync::{Mutex, Notify, broadcast};
 

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use stentor_engine::{MemberId, RoutingTable};
-use stentor_entities::{DomainState, catalog};
+use stentor_entity_core::{DomainState, catalog};
 use tokio::sync::watch;
 
 use super::CatalogSync;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entities::groups::{GroupEdit, GroupRecord, NewGroupMember};
+use stentor_entity_core::groups::{GroupEdit, GroupRecord, NewGroupMember};
 use stentor_xmpp::BareJid;
 
 use super::{check_name, source_conflict_error};

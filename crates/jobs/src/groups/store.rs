@@ -2,7 +2,7 @@
 
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::groups::{
+use stentor_entity_core::groups::{
     self, GROUP_RECORDS, GroupChange, GroupChangeOutcome, GroupEdit, GroupRecord, MEMBERS_MAX,
     NewGroupMember, StoredGroup, is_room_free, room_queries,
 };

@@ -1,6 +1,6 @@
 //! The import and export of a group, which is a single transfer record.
 
-use stentor_entities::groups::{GroupEdit, GroupImport, NewGroupMember};
+use stentor_entity_core::groups::{GroupEdit, GroupImport, NewGroupMember};
 use stentor_transfer::{
     ExportPage, ImportBatch, ImportProgress, ImportedOwner, TransferGroup, TransferRecord,
 };

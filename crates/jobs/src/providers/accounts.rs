@@ -1,14 +1,14 @@
 //! The accounts of a provider's users. Each change is idempotent, and is on disk when the call returns.
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entities::account_model::{
+use stentor_entity_core::account_model::{
     CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
     is_new_password, is_suspension, removed_name_query,
 };
-use stentor_entities::protocol::accounts::{
+use stentor_entity_core::protocol::accounts::{
     AdmitLogin, AdmitLoginResponse, CreateExternalAccount, ExpireSessions, SuspendAccount,
 };
-use stentor_entities::protocol::{InternalElement, IqPayload};
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_logins::ProviderIdentity;
 use stentor_xmpp::{BareJid, IqType, Stanza};
 

@@ -3,9 +3,9 @@
 use crate::requests::check_reply;
 use std::sync::Arc;
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::scripts::LoginClaims;
-use stentor_entities::scripts::ScriptHook;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::scripts::LoginClaims;
+use stentor_entity_core::scripts::ScriptHook;
 
 use stentor_auth::{
     AuthBackendError, LoginProviders, ProviderFuture, ProviderLogin, ProviderVerdict, SaslFailure,

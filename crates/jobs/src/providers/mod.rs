@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_config::Config;
-use stentor_entities::VirtualHost;
+use stentor_entity_core::VirtualHost;
 use stentor_http::Metric;
 use stentor_logins::{LoginProvider, LoginSettings};
 use stentor_runtime::RuntimeHandle;

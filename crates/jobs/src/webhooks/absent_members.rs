@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use serde_json::Value;
-use stentor_entities::webhooks::WebhookEvent;
+use stentor_entity_core::webhooks::WebhookEvent;
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 

@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use stentor_entities::webhooks::backlog::QueueHead;
+use stentor_entity_core::webhooks::backlog::QueueHead;
 use stentor_runtime::LogThrottle;
 
 /// The metrics of each webhook, by name.

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use stentor_engine::FormatLevel;
-use stentor_entities::webhooks::QUEUE_COUNT;
+use stentor_entity_core::webhooks::QUEUE_COUNT;
 use stentor_runtime::RuntimeHandle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

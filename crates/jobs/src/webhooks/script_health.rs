@@ -1,6 +1,6 @@
 //! The health of the scripts.
 
-use stentor_entities::scripts::Script;
+use stentor_entity_core::scripts::Script;
 
 use crate::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
 use crate::{JobContext, without_final_period};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_engine::{CommandReply, EntityKey, FormatLevel};
-use stentor_entities::scripts::QUEUE_PREFIX;
-use stentor_entities::webhooks::backlog::{QueueHead, WebhookBatch, WebhookQueueRequest};
-use stentor_entities::webhooks::queue_key;
+use stentor_entity_core::scripts::QUEUE_PREFIX;
+use stentor_entity_core::webhooks::backlog::{QueueHead, WebhookBatch, WebhookQueueRequest};
+use stentor_entity_core::webhooks::queue_key;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 

@@ -6,7 +6,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use stentor_engine::{
     CommandReply, CommitError, EntityCommand, EntityKey, LogId, QueryResult, StoreQuery, WriteBatch,
 };
-use stentor_entities::{ArchiveRetention, HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
+use stentor_entities::KINDS;
+use stentor_entity_core::{ArchiveRetention, HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_runtime::limits::{ENTITY_IDLE_TIMEOUT, VACANT_MAX};
 use stentor_runtime::{ClusterMembership, KeyDeriver, Runtime};
 use stentor_store::{

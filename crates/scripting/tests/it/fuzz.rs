@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use serde_json::{Value, json};
-use stentor_entities::scripts::{HookCall, Script, ScriptHook};
+use stentor_entity_core::scripts::{HookCall, Script, ScriptHook};
 use stentor_scripting::{ScriptSource, compile};
 use stentor_xmpp::Stanza;
 

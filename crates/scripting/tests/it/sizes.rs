@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::counting::counted;
 use crate::fuzz::script;
 use serde_json::json;
-use stentor_entities::scripts::{HookCall, ScriptHook};
+use stentor_entity_core::scripts::{HookCall, ScriptHook};
 use stentor_xmpp::Stanza;
 
 /// The memory of a call with a large but ordinary input.

@@ -210,7 +210,7 @@ fn unserved_domains(config: &Config) -> Result<BTreeMap<String, u64>, CliError> 
     }
     let stored = actix_rt::System::new().block_on(stentor_jobs::domains::read_all(&store));
     for record in stored.map_err(|error| unavailable(&error))?.domains {
-        if record.state != stentor_entities::DomainState::Removed {
+        if record.state != stentor_entity_core::DomainState::Removed {
             domains.remove(&record.domain);
         }
     }

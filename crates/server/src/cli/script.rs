@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_admin::{Caller, ControlError, ControlErrorKind, OperationEntry};
 use stentor_config::ScriptConfig;
-use stentor_entities::scripts::{
+use stentor_entity_core::scripts::{
     HOST_COUNTERS, HookCall, HookEffects, HookResult, ScriptAction, ScriptHook, quote_long_integers,
 };
 use stentor_xmpp::Stanza;

@@ -3,7 +3,7 @@
 use stentor_admin::{ControlErrorKind, OperationResult};
 use stentor_config::{Config, settings_digest};
 use stentor_engine::FormatLevel;
-use stentor_entities::Hosts;
+use stentor_entity_core::Hosts;
 use stentor_jobs::domains::{self, CatalogChanges, LocalMembership};
 use stentor_jobs::limits::DOMAIN_WORK_DELAY;
 use stentor_store::Store;

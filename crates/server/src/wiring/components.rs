@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stentor_auth::ComponentSecret;
 use stentor_config::{Config, ConfigDiff, SettingChange};
-use stentor_entities::{ComponentConfig, ComponentPrivileges, DelegationTable, NamespaceDelegation};
+use stentor_entity_core::{ComponentConfig, ComponentPrivileges, DelegationTable, NamespaceDelegation};
 use stentor_net::federation::ComponentAcceptor;
 use stentor_net::{AddressLimiter, AddressLimits, SessionServices};
 use stentor_runtime::Runtime;

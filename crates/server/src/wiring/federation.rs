@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_entities::HostRules;
+use stentor_entity_core::HostRules;
 
 use rustls::RootCertStore;
 use stentor_auth::DialbackSecret;

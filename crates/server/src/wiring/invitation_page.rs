@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stentor_admin::qr;
 use stentor_config::{Config, WebConfig};
 use stentor_engine::EntityKey;
-use stentor_entities::account_model::invitations::invitation_uri;
-use stentor_entities::account_model::profile::ProfileSummary;
+use stentor_entity_core::account_model::invitations::invitation_uri;
+use stentor_entity_core::account_model::profile::ProfileSummary;
 use stentor_http::{
     AccountLinkError, AccountLinkFuture, InvitationBackend, InvitationDetails, SignupRequest,
 };

@@ -3,9 +3,9 @@
 use stentor_admin::operations::scripts::ScriptEntry;
 use stentor_config::Config;
 use stentor_engine::FormatLevel;
-use stentor_entities::Hosts;
-use stentor_entities::scripts::QUEUE_PREFIX;
-use stentor_entities::webhooks::Webhook;
+use stentor_entity_core::Hosts;
+use stentor_entity_core::scripts::QUEUE_PREFIX;
+use stentor_entity_core::webhooks::Webhook;
 use stentor_http::{Metric, MetricKind};
 
 use crate::limits::SCRIPT_BACKLOG_BYTES_MAX;

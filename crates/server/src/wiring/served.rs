@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_config::Config;
-use stentor_entities::{DomainState, Hosts, RemovalStep, ServedDomain};
+use stentor_entity_core::{DomainState, Hosts, RemovalStep, ServedDomain};
 use stentor_http::{SiteDomain, SiteDomainSource, UploadQuota, UploadQuotaSource};
 use stentor_runtime::RuntimeHandle;
 use stentor_stream::VirtualHostSource;

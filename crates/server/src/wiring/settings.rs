@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use stentor_entities::{
-    ArchiveRetention, HostProfile, Hosts, IceServer, IceServers, KINDS, NodeLimits, PublicHttpConfig,
-    UploadLimits, UserLimits, VirtualHost,
+use stentor_entities::KINDS;
+use stentor_entity_core::{
+    ArchiveRetention, HostProfile, Hosts, IceServer, IceServers, NodeLimits, PublicHttpConfig, UploadLimits,
+    UserLimits, VirtualHost,
 };
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use stentor_config::{
     CallServerConfig, Config, ContactConfig, HostConfig, LimitsConfig, LoginProviderKind, MechanismSetting,
     RegistrationPolicy, TlsVersion, UploadConfig, sort_chain,
 };
-use stentor_entities::protocol::push::PushApp;
+use stentor_entity_core::protocol::push::PushApp;
 use stentor_net::{AddressLimits, HostCertificate, MinTlsVersion, SessionLimits};
 use stentor_runtime::KeyDeriver;
 use stentor_upload::UploadSigningKey;
@@ -63,7 +64,7 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
     let web =
         || PublicHttpConfig { url: config.web.url(PublicHttpConfig::DOMAIN).into(), key: slots.clone() };
     hosts.web = (!config.web.listen.is_empty()).then(web);
-    hosts.federation = config.federation.enabled.then(|| stentor_entities::FederationConfig {
+    hosts.federation = config.federation.enabled.then(|| stentor_entity_core::FederationConfig {
         wait_milliseconds_max: config.federation.wait_seconds_max.saturating_mul(1_000),
         accepts_non_contacts: config.federation.strangers,
     });
@@ -206,7 +207,7 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
     // XEP-0115: a client that knows the hash does not ask for the features. Those of components can change.
     let has_delegated = |component: &String| config.host_of_component(component) == host.domain;
     if !config.components.delegated.keys().any(has_delegated) {
-        stream.features.push(stentor_entities::server_caps(&profile(host)));
+        stream.features.push(stentor_accounts::server_caps(&profile(host)));
     }
     stream
 }

@@ -2,7 +2,7 @@
 
 use stentor_admin::AdminContext;
 use stentor_config::WebhookConfig;
-use stentor_entities::webhooks::Webhook;
+use stentor_entity_core::webhooks::Webhook;
 use stentor_http::{Metric, MetricKind};
 use stentor_jobs::webhooks::{WebhookDispatcher, WebhookStats};
 

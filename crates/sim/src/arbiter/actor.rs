@@ -11,7 +11,7 @@ use stentor_engine::{
     EntityEvent, EntityFailure, EntityKey, EntitySupervisor, Epoch, FormatLevel, FromSession, MailboxGate,
     OutgoingEffect, SessionKey, ShellOutput, SupervisorAction, SupervisorMessage, ToSession,
 };
-use stentor_entities::AnyEntity;
+use stentor_entity_core::AnyEntity;
 
 #[derive(Debug)]
 pub(super) struct SimActor {

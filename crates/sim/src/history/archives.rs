@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use stentor_engine::{
     Collection, EntityKey, LOG, LogId, OPEN_RECORD, QueryResult, StoreQuery, StoreWrite, UnsettledRanges,
 };
-use stentor_entities::account_model::collection::STATE;
+use stentor_entity_core::account_model::collection::STATE;
 use stentor_store::{MemoryStore, StoredRow};
 use stentor_xmpp::BareJid;
 

@@ -6,7 +6,7 @@ use crate::context::{MemberEvent, ProcessId, SimContext};
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
-use stentor_entities::groups::{
+use stentor_entity_core::groups::{
     self, GroupChange, GroupEdit, NewGroupMember, StoredGroup, account_created_at, account_query,
 };
 use stentor_store::MemoryStore;

@@ -7,8 +7,8 @@ use crate::history::MessageHistory;
 use crate::member::DOMAIN;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityEvent as ToEntity, EntityKey, RequestId};
-use stentor_entities::webhooks::backlog::{QueueHead, WebhookBatch};
-use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, WebhookEventKind, queue_key};
+use stentor_entity_core::webhooks::backlog::{QueueHead, WebhookBatch};
+use stentor_entity_core::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, WebhookEventKind, queue_key};
 use stentor_store::MemoryStore;
 use stentor_xmpp::Jid;
 

@@ -7,9 +7,9 @@ use crate::listeners::read_batch;
 use crate::member::DOMAIN;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{CommandReply, EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
-use stentor_entities::scripts::{QUEUE_PREFIX, ScriptAction};
-use stentor_entities::submission::{RECEIPTS, StanzaSubmission};
-use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, queue_key};
+use stentor_entity_core::scripts::{QUEUE_PREFIX, ScriptAction};
+use stentor_entity_core::submission::{RECEIPTS, StanzaSubmission};
+use stentor_entity_core::webhooks::{QUEUE_COUNT, Webhook, WebhookEvent, queue_key};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which a worker gives up. A request to a member that is then removed gets no reply.

@@ -4,7 +4,7 @@ use crate::assert_none;
 use crate::repository::{root, rust_files};
 use std::fmt::Write as _;
 use std::fs;
-use stentor_entities::specifications;
+use stentor_accounts::specifications;
 
 /// Number, title and version of each specification, sorted by number.
 fn all() -> Vec<(&'static str, &'static str, &'static str)> {

@@ -7,11 +7,11 @@ use crate::channels::Output;
 use crate::scenario::{bare, key};
 use stentor_engine::EntityCommand;
 use stentor_entities::KINDS;
-use stentor_entities::groups::{self, GroupChange, GroupEdit, NewGroupMember};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
-use stentor_entities::protocol::scripts::LoginClaims;
-use stentor_entities::transfer::{self, export_page, export_queries};
+use stentor_entity_core::groups::{self, GroupChange, GroupEdit, NewGroupMember};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
+use stentor_entity_core::protocol::scripts::LoginClaims;
+use stentor_entity_core::transfer::{self, export_page, export_queries};
 use stentor_transfer::{ExportCursor, ImportBatch, TransferMessage, TransferRecord};
 
 impl Driver {

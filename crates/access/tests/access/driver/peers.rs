@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use stentor_engine::{
     EntityCommand, EntityEvent, EntityKey, FromSession, MemberId, PeerCommand, PeerEvent, SessionKey,
 };
-use stentor_entities::InboundDispatch;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::push::{PushRequest, PushResponse, PushVerdict};
-use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_entity_core::InboundDispatch;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::push::{PushRequest, PushResponse, PushVerdict};
+use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use stentor_xmpp::{IqType, Stanza, ns};
 
 impl Driver {

@@ -9,10 +9,10 @@ use crate::cast::Node;
 use crate::model::{ChatWith, Model};
 use crate::scenario::{bare, key};
 use stentor_engine::EntityCommand;
-use stentor_entities::admin_tasks::{AdminCommand, Announcement};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{DisableAccount, EnableAccount, RemoveDevice};
-use stentor_entities::protocol::rooms::CreateRoom;
+use stentor_entity_core::admin_tasks::{AdminCommand, Announcement};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RemoveDevice};
+use stentor_entity_core::protocol::rooms::CreateRoom;
 
 const INBOX: &str = "erlang-solutions.com:xmpp:inbox:0";
 /// The time within which a failed push notification is retried.

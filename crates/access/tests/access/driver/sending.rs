@@ -6,9 +6,9 @@ use crate::actions::{Content, Sender};
 use crate::cast::{Device, Domain, Person, Token};
 use crate::scenario::key;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::operators::OnBehalfRequest;
-use stentor_entities::submission::StanzaSubmission;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::operators::OnBehalfRequest;
+use stentor_entity_core::submission::StanzaSubmission;
 use stentor_xmpp::Stanza;
 
 impl Driver {

@@ -5,8 +5,8 @@ use super::peers::app_server;
 use crate::cast::{Device, Node, Room};
 use crate::channels::Output;
 use stentor_engine::{EntityCommand, EntityKey, Slot};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{DeviceLogin, RecordBoundResource};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{DeviceLogin, RecordBoundResource};
 use stentor_store::{OwnerList, PreloadReason};
 use stentor_xmpp::Stanza;
 

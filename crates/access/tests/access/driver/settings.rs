@@ -10,10 +10,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::InjectedBugs;
-use stentor_entities::protocol::push::PushApp;
-use stentor_entities::scripts::Script;
-use stentor_entities::webhooks::{Webhook, WebhookEventKind};
-use stentor_entities::{
+use stentor_entity_core::protocol::push::PushApp;
+use stentor_entity_core::scripts::Script;
+use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
+use stentor_entity_core::{
     ArchiveRetention, ComponentConfig, ComponentPrivileges, DomainRecord, DomainState, FederationConfig,
     HostProfile, HostRules,
 };

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use std::sync::Arc;
+use stentor_accounts::User;
 use stentor_engine::{
     Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, LogId, MemberId, Now,
     OutgoingEffect, QueryResult, RequestId, SessionKey, StoreWrite, ToSession,
 };
-use stentor_entities::{HostProfile, Hosts, KINDS, User, UserLimits, VirtualHost};
+use stentor_entities::KINDS;
+use stentor_entity_core::{HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_xmpp::{BareJid, Stanza};
 
 const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };

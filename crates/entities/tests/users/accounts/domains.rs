@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::{Collection, CommandReply};
-use stentor_entities::{DomainState, RemovalStep, erasure};
+use stentor_entity_core::{DomainState, RemovalStep, erasure};
 
 const ANNA: &str = "anna@t.example/x";
 const BOB: &str = "bob@b.example/y";

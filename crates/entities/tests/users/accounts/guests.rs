@@ -3,8 +3,8 @@
 use crate::Scenario;
 use crate::scenario::SENDERS_RETENTION_SECONDS;
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::CreateReset;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::CreateReset;
 
 const GUEST: &str = "guest-00112233445566778899aabbccddeeff@a.example/x";
 const BARE: &str = "guest-00112233445566778899aabbccddeeff@a.example";

@@ -3,10 +3,12 @@
 use crate::Scenario;
 use crate::scenario::SENDERS_RETENTION_SECONDS;
 use stentor_engine::{Collection, CommandReply, EntityCommand};
-use stentor_entities::DomainState;
-use stentor_entities::account_model::SUSPENDED;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount};
+use stentor_entity_core::DomainState;
+use stentor_entity_core::account_model::SUSPENDED;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{
+    DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount,
+};
 
 const A: &str = "alice@a.example/x";
 const B: &str = "bob@a.example/x";

@@ -4,9 +4,9 @@ use super::{ALICE, BOB};
 use crate::Scenario;
 use crate::accounts::removed_names::grants;
 use stentor_engine::{Collection, EntityCommand};
-use stentor_entities::account_model::invitations::invitation_id;
-use stentor_entities::admin_tasks::reports::{self, UserReport};
-use stentor_entities::admin_tasks::{AdminCommand, InvitationPage};
+use stentor_entity_core::account_model::invitations::invitation_id;
+use stentor_entity_core::admin_tasks::reports::{self, UserReport};
+use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage};
 use stentor_xmpp::Stanza;
 
 const HOST: &str = "a.example";

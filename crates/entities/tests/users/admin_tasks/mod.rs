@@ -6,9 +6,9 @@ mod rules;
 mod trace;
 
 use crate::Scenario;
-use stentor_entities::UserLimits;
-use stentor_entities::admin_tasks::storage_usage::StorageUsage;
-use stentor_entities::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
+use stentor_entity_core::UserLimits;
+use stentor_entity_core::admin_tasks::storage_usage::StorageUsage;
+use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
 
 const ROOM: &str = "coven@rooms.a.example";
 const ALICE: &str = "alice@a.example/x";

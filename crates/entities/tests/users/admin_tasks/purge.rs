@@ -2,8 +2,8 @@
 
 use super::{ALICE, BOB, ROOM, SPAMMER, configures, enters, returns, writes};
 use crate::Scenario;
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult};
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult};
 
 /// Purges batch by batch. Returns the numbers of offline messages, archived messages and requests.
 fn purges(scenario: &mut Scenario, jid: &str, sender: &str, since: u64, is_dry: bool) -> [u64; 3] {

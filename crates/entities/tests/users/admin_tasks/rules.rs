@@ -3,9 +3,9 @@
 use super::{ALICE, BOB, ROOM, enters};
 use crate::Scenario;
 use std::collections::BTreeMap;
-use stentor_entities::catalog::CatalogChange;
-use stentor_entities::room_model::room_defaults;
-use stentor_entities::{DomainRecord, DomainState, HostRules, RoomCreators};
+use stentor_entity_core::catalog::CatalogChange;
+use stentor_entity_core::room_model::room_defaults;
+use stentor_entity_core::{DomainRecord, DomainState, HostRules, RoomCreators};
 
 fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

@@ -3,8 +3,8 @@
 use super::{ALICE, BOB, ROOM, enters, returns, writes};
 use crate::Scenario;
 use crate::listeners::push::{ENABLE, SERVICE};
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::trace::{TraceCommand, TraceStep, TraceView, WATCH_MINUTES, merge};
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::trace::{TraceCommand, TraceStep, TraceView, WATCH_MINUTES, merge};
 
 const START: u64 = 1_700_000_000_000;
 

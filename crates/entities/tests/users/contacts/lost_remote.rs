@@ -48,7 +48,7 @@ fn resumable_stream_stays_online_for_remote_contacts() {
 fn presence_is_stored_only_with_remote_contacts() {
     for (contact, is_stored) in [("bob@a.example", false), ("romeo@there.example", true)] {
         let scenario = online(&[contact]);
-        let records = scenario.records(ALICE, stentor_entities::account_model::collection::ONLINE);
+        let records = scenario.records(ALICE, stentor_entity_core::account_model::collection::ONLINE);
         assert_eq!(records, usize::from(is_stored), "{contact}");
     }
 }

@@ -4,7 +4,7 @@ use crate::client::matches;
 use crate::scenario::error_with_text;
 use crate::{Scenario, error};
 use stentor_engine::EntityCommand;
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 const X: &str = "alice@a.example/x";
 const Y: &str = "alice@a.example/y";

@@ -11,7 +11,8 @@ use stentor_engine::{
     Collection, CommandReply, EntityEvent, EntityKey, Epoch, Now, OutgoingEffect, Precondition, QueryResult,
     Shell, ShellOutput, StoreQuery, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_entities::{AnyEntity, HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
+use stentor_entities::KINDS;
+use stentor_entity_core::{AnyEntity, HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_store::{MemoryStore, StoredRow};
 use stentor_xmpp::{BareJid, Stanza};
 

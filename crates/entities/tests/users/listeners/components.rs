@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
-use stentor_entities::{ComponentConfig, ComponentPrivileges, IqAccess, PresenceAccess};
+use stentor_entity_core::{ComponentConfig, ComponentPrivileges, IqAccess, PresenceAccess};
 use stentor_xmpp::{BareJid, Stanza};
 
 const A: &str = "alice@a.example/x";
@@ -83,12 +83,12 @@ fn privileged_component_sends_messages_for_users() {
 fn blocking_and_disabling_also_stop_the_component() {
     let block =
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
-    let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
+    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None };
     for is_disabled in [false, true] {
         let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
         scenario.component_connects();
         if is_disabled {
-            let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
+            let request = stentor_entity_core::protocol::InternalElement::to_iq(&disable);
             scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
         } else {
             scenario.sends(A, block);
@@ -176,8 +176,8 @@ fn component_publishes_at_the_pubsub_service_for_an_active_user() {
         assert!(got.contains("type='result'") && !got.contains("type='error'"), "{action}: {got}");
     }
 
-    let disable = stentor_entities::protocol::accounts::DisableAccount { reason: None };
-    let request = stentor_entities::protocol::InternalElement::to_iq(&disable);
+    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None };
+    let request = stentor_entity_core::protocol::InternalElement::to_iq(&disable);
     scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
     let got = sends_pubsub_request(&mut scenario, "pubsub.a.example", publish);
     assert!(got.contains("<not-allowed"), "{got}");

@@ -2,9 +2,9 @@
 
 use crate::scenario::{Scenario, key};
 use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::conversations::{ListChats, ListChatsResponse};
-use stentor_entities::transfer;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
+use stentor_entity_core::transfer;
 use stentor_transfer::{ImportBatch, TransferOwner, TransferRecord};
 
 const ALICE: &str = "alice@a.example/phone";

@@ -2,7 +2,7 @@
 
 use crate::scenario::{Scenario, bare};
 use stentor_engine::{EntityEvent, EntityKey, FromSession, MemberId, SessionKey};
-use stentor_entities::{ComponentConfig, ComponentPrivileges, NamespaceDelegation};
+use stentor_entity_core::{ComponentConfig, ComponentPrivileges, NamespaceDelegation};
 
 const JULIET: &str = "juliet@a.example/balcony";
 const ROMEO: &str = "romeo@a.example/orchard";

@@ -5,8 +5,8 @@ mod identities;
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
 use crate::scenario::{Scenario, bare, key};
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, FormatLevel};
-use stentor_entities::UserLimits;
-use stentor_entities::groups::{
+use stentor_entity_core::UserLimits;
+use stentor_entity_core::groups::{
     self, GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember, StoredGroup, account_created_at,
     account_query,
 };

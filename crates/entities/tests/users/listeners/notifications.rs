@@ -3,11 +3,11 @@
 use super::push::{DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use crate::scenario::{Scenario, webhook};
 use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
-use stentor_entities::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{CheckReset, CreateReset, DisableAccount, EnableAccount};
-use stentor_entities::transfer;
-use stentor_entities::webhooks::WebhookEventKind;
+use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{CheckReset, CreateReset, DisableAccount, EnableAccount};
+use stentor_entity_core::transfer;
+use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_transfer::{ImportBatch, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xmpp::Stanza;
 

@@ -3,13 +3,13 @@
 use crate::scenario::{Scenario, key};
 use std::collections::BTreeMap;
 use stentor_engine::{Collection, EntityCommand, EntityEvent};
-use stentor_entities::DomainState;
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::DisableAccount;
-use stentor_entities::protocol::archive::{DeleteArchived, DeletionTarget};
-use stentor_entities::protocol::push::{
+use stentor_entity_core::DomainState;
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::DisableAccount;
+use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
+use stentor_entity_core::protocol::push::{
     PushApp, PushDeviceCheck, PushNotification, PushRequest, PushResponse, PushVerdict,
 };
 use stentor_xmpp::{IqType, Stanza};

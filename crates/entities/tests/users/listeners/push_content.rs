@@ -4,8 +4,8 @@ use super::push_apps::{
     BOB, PHONE, ROOM, new_scenario, registers, responds_to_calls, says, subscribe, writes,
 };
 use crate::Scenario;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::push::{PushRequest, PushVerdict};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::push::{PushRequest, PushVerdict};
 
 const DESKTOP: &str = "alice@a.example/desk";
 const CAROL: &str = "carol@a.example/desk";

@@ -4,8 +4,8 @@ use super::push_apps::{BOB, PHONE, new_scenario, registers, respond, responds_to
 use crate::Scenario;
 use std::collections::BTreeSet;
 use stentor_engine::EntityCommand;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::push::{PushRequest, PushVerdict};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::push::{PushRequest, PushVerdict};
 
 const ALICE: &str = "alice@a.example";
 

@@ -4,7 +4,7 @@ use super::push::{self, DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use super::sleeping;
 use crate::Scenario;
 use stentor_engine::{EntityCommand, FormatLevel};
-use stentor_entities::account_model::SUSPENDED;
+use stentor_entity_core::account_model::SUSPENDED;
 
 const JULIET: &str = "juliet@a.example";
 

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stentor_engine::{EntityCommand, FormatLevel};
-use stentor_entities::transfer;
+use stentor_entity_core::transfer;
 use stentor_transfer::{ImportBatch, TransferRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{Stanza, ns};

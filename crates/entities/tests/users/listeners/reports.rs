@@ -3,7 +3,7 @@
 
 use crate::Scenario;
 use stentor_engine::AbuseReason;
-use stentor_entities::admin_tasks::reports;
+use stentor_entity_core::admin_tasks::reports;
 
 const JULIET: &str = "juliet@b.example/chamber";
 const ABUSE: &str = "abuse@b.example/desk";

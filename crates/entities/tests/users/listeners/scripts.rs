@@ -3,12 +3,12 @@
 use crate::scenario::{Hook, Scenario, key};
 use serde_json::{Value, json};
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, FormatLevel, RequestId};
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::trace::{TraceCommand, TraceView, merge};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::scripts::LoginCheck;
-use stentor_entities::scripts::{HookCall, ScriptHook, WebRequest};
-use stentor_entities::{FederationConfig, HostRules};
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::trace::{TraceCommand, TraceView, merge};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::scripts::LoginCheck;
+use stentor_entity_core::scripts::{HookCall, ScriptHook, WebRequest};
+use stentor_entity_core::{FederationConfig, HostRules};
 use stentor_xmpp::{Stanza, StanzaCondition};
 
 const ALICE: &str = "alice@a.example/x";

@@ -3,7 +3,7 @@
 use super::push::{DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 const ROOM: &str = "family@rooms.a.example";
 const HOUR: u64 = 3_600;

@@ -2,8 +2,8 @@
 
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 
 const ALICE: &str = "alice@a.example/phone";
 const LAPTOP: &str = "alice@a.example/laptop";

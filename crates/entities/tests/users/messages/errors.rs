@@ -3,7 +3,7 @@
 use crate::{Scenario, error};
 use std::collections::BTreeSet;
 use stentor_engine::EntityCommand;
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 const B: &str = "bob@b.example/x";
 const B2: &str = "bob@b.example/later";

@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::PeerEvent;
-use stentor_entities::{ComponentConfig, ComponentPrivileges, FederationConfig};
+use stentor_entity_core::{ComponentConfig, ComponentPrivileges, FederationConfig};
 
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";

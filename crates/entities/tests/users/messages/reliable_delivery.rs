@@ -3,7 +3,7 @@
 
 use crate::{Scenario, error};
 use stentor_engine::EntityCommand;
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 const A: &str = "alice@a.example/x";
 const A2: &str = "alice@a.example/y";

@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::submission::StanzaSubmission;
+use stentor_entity_core::submission::StanzaSubmission;
 
 const A: &str = "alice@a.example";
 const B: &str = "bob@a.example/x";

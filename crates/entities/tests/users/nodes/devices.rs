@@ -3,7 +3,7 @@
 
 use super::*;
 use stentor_engine::EntityEvent;
-use stentor_entities::{UserLimits, transfer};
+use stentor_entity_core::{UserLimits, transfer};
 use stentor_transfer::{ImportBatch, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xmpp::Stanza;
 

@@ -1,7 +1,7 @@
 //! Notices for an account whose offline storage is too full for a node's messages.
 
 use super::*;
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 const DROP_NOTICE: &str = "so notices from the server";
 

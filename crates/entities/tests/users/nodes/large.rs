@@ -2,9 +2,9 @@
 
 use super::*;
 use stentor_engine::{Collection, CommandReply, EntityCommand, EntityKey, FormatLevel};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::DisableAccount;
-use stentor_entities::{DomainState, RemovalStep, UserLimits, erasure};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::DisableAccount;
+use stentor_entity_core::{DomainState, RemovalStep, UserLimits, erasure};
 
 const RELAY: &str = "princely_musings+000@pubsub.a.example";
 

@@ -1,7 +1,7 @@
 //! When a limit of nodes is reached, the error or the notification names it.
 
 use super::*;
-use stentor_entities::UserLimits;
+use stentor_entity_core::UserLimits;
 
 #[test]
 fn refusal_names_its_limit() {

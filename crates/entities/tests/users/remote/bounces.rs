@@ -3,7 +3,7 @@
 use crate::Scenario;
 use crate::scenario::key;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, RequestId};
-use stentor_entities::{DomainState, HostRules, InboundDispatch, RemovalStep};
+use stentor_entity_core::{DomainState, HostRules, InboundDispatch, RemovalStep};
 
 const ALICE: &str = "alice@a.example/x";
 const THERE: &str = "there.example";

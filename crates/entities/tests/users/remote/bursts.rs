@@ -1,7 +1,7 @@
 //! Bursts to another server: the sender is slowed down, and none of its errors is lost.
 
 use crate::scenario::Scenario;
-use stentor_entities::{FederationConfig, UserLimits};
+use stentor_entity_core::{FederationConfig, UserLimits};
 
 const A: &str = "alice@a.example/x";
 const THERE: &str = "there.example";

@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use stentor_engine::CommandReply;
-use stentor_entities::{InboundDispatch, InboundQueue};
+use stentor_entity_core::{InboundDispatch, InboundQueue};
 
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";

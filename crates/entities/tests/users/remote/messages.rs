@@ -2,8 +2,8 @@
 
 use super::scenario::{QUEUE_TIMEOUT, RemoteScenario};
 use stentor_engine::{EntityCommand, EntityEvent, PeerDisconnect, PeerEvent, RequestId};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::remote::ConnectRemote;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::remote::ConnectRemote;
 use stentor_xmpp::{IqType, Stanza};
 
 #[test]

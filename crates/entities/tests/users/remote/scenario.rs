@@ -5,10 +5,11 @@ use stentor_engine::{
     Effects, Entity, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, ForwardedStanza, LogId, Now,
     OutgoingEffect, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent, RetireReason, ToSession,
 };
-use stentor_entities::{
-    ComponentConfig, ComponentPrivileges, FederationConfig, HostProfile, Hosts, KINDS, RemoteDomain,
-    UserLimits, VirtualHost,
+use stentor_entities::KINDS;
+use stentor_entity_core::{
+    ComponentConfig, ComponentPrivileges, FederationConfig, HostProfile, Hosts, UserLimits, VirtualHost,
 };
+use stentor_remote::RemoteDomain;
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Milliseconds that messages wait for a connection in these tests.

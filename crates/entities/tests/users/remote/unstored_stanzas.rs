@@ -186,8 +186,8 @@ fn planned_move_passes_presence_on() {
 #[test]
 fn retired_domain_reports_no_dropped_stanza_as_handled() {
     use stentor_engine::LogId;
-    use stentor_entities::protocol::InternalElement;
-    use stentor_entities::protocol::occupant_session::RoomLogAdvance;
+    use stentor_entity_core::protocol::InternalElement;
+    use stentor_entity_core::protocol::occupant_session::RoomLogAdvance;
     let step = |after, clients: &[&str]| {
         let clients = clients.iter().map(|client| stentor_xmpp::FullJid::parse(client).unwrap()).collect();
         let step = RoomLogAdvance {

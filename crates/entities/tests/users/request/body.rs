@@ -3,7 +3,7 @@
 use super::scenario::FuzzScenario;
 use super::state::{FuzzSetup, roster_get};
 use stentor_engine::{QueryResult, StoreQuery};
-use stentor_entities::account_model::{CREDENTIALS, collection};
+use stentor_entity_core::account_model::{CREDENTIALS, collection};
 use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, StanzaType, ns};
 

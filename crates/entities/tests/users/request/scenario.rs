@@ -6,13 +6,15 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
+use stentor_accounts::User;
 use stentor_engine::{
     EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, FromSession, MemberId, Now,
     OutgoingEffect, QueryResult, RequestId, SessionKey, Shell, ShellOutput, StoreQuery, StoreWrite, StreamId,
     ToSession, WriteBatch,
 };
-use stentor_entities::protocol::accounts::is_account_notice;
-use stentor_entities::{HostProfile, Hosts, KINDS, User, UserLimits, VirtualHost};
+use stentor_entities::KINDS;
+use stentor_entity_core::protocol::accounts::is_account_notice;
+use stentor_entity_core::{HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_store::MemoryStore;
 use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 

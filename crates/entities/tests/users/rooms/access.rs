@@ -6,11 +6,11 @@ use crate::Scenario;
 use crate::scenario::webhook;
 use serde_json::{Value, json};
 use stentor_engine::EntityCommand;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::scripts::LoginClaims;
-use stentor_entities::scripts::{HookCall, ScriptHook, WebRequest};
-use stentor_entities::webhooks::WebhookEventKind;
-use stentor_entities::{DomainState, HostRules};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::scripts::LoginClaims;
+use stentor_entity_core::scripts::{HookCall, ScriptHook, WebRequest};
+use stentor_entity_core::webhooks::WebhookEventKind;
+use stentor_entity_core::{DomainState, HostRules};
 
 const CAROL: &str = "carol@a.example";
 

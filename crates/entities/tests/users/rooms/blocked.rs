@@ -71,7 +71,7 @@ fn blocked_person_cannot_subscribe_or_add_somebody() {
 #[test]
 fn blocked_creator_cannot_subscribe_members_by_letting_the_room_unlock() {
     let mut scenario = Scenario::online(&[A, B, C]);
-    let mut rules = stentor_entities::HostRules::empty("a.example");
+    let mut rules = stentor_entity_core::HostRules::empty("a.example");
     rules.room_defaults.insert("subscribemembers".to_owned(), "1".to_owned());
     scenario.hosts_mut().domains.set_rules(&rules);
     blocks(&mut scenario, B, "alice@a.example");

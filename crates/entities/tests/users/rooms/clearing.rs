@@ -4,8 +4,8 @@ use super::subscribers::{logs_in, new_scenario, texts};
 use super::{A, B, C, R, join, room, says};
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand, LogId};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::rooms::{ClearRoomHistory, ClearedBatch};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::rooms::{ClearRoomHistory, ClearedBatch};
 use stentor_xmpp::Stanza;
 
 fn commands(scenario: &mut Scenario, to: &str, request: Stanza) -> Stanza {

@@ -2,9 +2,9 @@
 
 use super::{A, B, C, R, entered};
 use crate::Scenario;
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
-use stentor_entities::transfer;
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
+use stentor_entity_core::transfer;
 use stentor_transfer::{ImportBatch, TransferMessage, TransferRecord};
 
 /// The occupant ids that Prosody computes from the salt `salt`.

@@ -6,13 +6,13 @@ use super::{A, B, C, R, administers, join, room, says};
 use crate::Scenario;
 use serde_json::Value;
 use stentor_engine::{CommandReply, EntityCommand, LogId};
-use stentor_entities::UserLimits;
-use stentor_entities::admin_tasks::AdminCommand;
-use stentor_entities::admin_tasks::purge::{PurgeCommand, PurgeResult};
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::{AccountRooms, ListAccountRooms};
-use stentor_entities::protocol::rooms::ClearRoomHistory;
-use stentor_entities::scripts::{ScriptHook, WebRequest};
+use stentor_entity_core::UserLimits;
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::{AccountRooms, ListAccountRooms};
+use stentor_entity_core::protocol::rooms::ClearRoomHistory;
+use stentor_entity_core::scripts::{ScriptHook, WebRequest};
 
 fn affiliates_bob(scenario: &mut Scenario, affiliation: &str) {
     administers(scenario, A, "set", &format!("<item jid='bob@b.example' affiliation='{affiliation}'/>"));

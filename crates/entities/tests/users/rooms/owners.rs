@@ -1,7 +1,7 @@
 //! XEP-0045 10: the configuration, the destruction of a room, and the service's list of rooms.
 
 use super::{A, B, C, R, configures, join, room};
-use stentor_entities::RoomCreators;
+use stentor_entity_core::RoomCreators;
 
 const SERVICE: &str = "rooms.a.example";
 

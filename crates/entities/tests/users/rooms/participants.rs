@@ -4,7 +4,7 @@ use super::subscribers::{between, new_scenario, request, subscribed, texts};
 use super::{A, B, C, R, administers, done, refused, said, says};
 use crate::Scenario;
 use stentor_engine::CommandReply;
-use stentor_entities::submission::StanzaSubmission;
+use stentor_entity_core::submission::StanzaSubmission;
 
 const USER: &str = "xmlns='http://jabber.org/protocol/muc#user'";
 

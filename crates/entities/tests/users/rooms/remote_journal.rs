@@ -1,7 +1,7 @@
 //! Clients in rooms of other servers miss nothing when the member of their account dies.
 
 use crate::scenario::Scenario;
-use stentor_entities::account_model::collection::STATE;
+use stentor_entity_core::account_model::collection::STATE;
 
 const A: &str = "alice@a.example/x";
 const ALICE: &str = "alice@a.example";

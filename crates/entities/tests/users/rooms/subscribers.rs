@@ -4,8 +4,8 @@ use super::{A, B, C, R, administers, configures, join, said, says};
 use crate::Scenario;
 use crate::scenario::{key, webhook};
 use stentor_engine::{EntityCommand, FormatLevel};
-use stentor_entities::transfer;
-use stentor_entities::webhooks::WebhookEventKind;
+use stentor_entity_core::transfer;
+use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_transfer::{ImportBatch, ImportProgress};
 
 const NS: &str = "urn:xmpp:mucsub:0";

@@ -3,8 +3,9 @@
 use super::{Scenario, bare};
 use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
-use stentor_entities::admin_tasks::{AdminCommand, parse_response, purge};
-use stentor_entities::{KINDS, transfer};
+use stentor_entities::KINDS;
+use stentor_entity_core::admin_tasks::{AdminCommand, parse_response, purge};
+use stentor_entity_core::transfer;
 use stentor_transfer::{ExportCursor, TransferRecord};
 
 impl Scenario {

@@ -6,7 +6,7 @@ use stentor_engine::{
     Collection, Effects, Entity, EntityEvent, EntityKey, Epoch, Precondition, StoreWrite, WriteBatch,
     WriteSet,
 };
-use stentor_entities::AnyEntity;
+use stentor_entity_core::AnyEntity;
 use stentor_xmpp::Stanza;
 
 /// The minimum cost measured over five stanzas. Only the counts are meant for assertions.

@@ -1,9 +1,10 @@
 //! The hosts of a scenario.
 
 use super::START;
-use stentor_entities::{
+use stentor_entities::KINDS;
+use stentor_entity_core::{
     ArchiveRetention, DomainRecord, DomainState, DomainTable, HostProfile, Hosts, IceServer, IceServers,
-    KINDS, NodeLimits, PublicHttpConfig, UploadLimits, UserLimits, VirtualHost,
+    NodeLimits, PublicHttpConfig, UploadLimits, UserLimits, VirtualHost,
 };
 use stentor_upload::UploadSigningKey;
 

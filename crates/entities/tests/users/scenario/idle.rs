@@ -2,7 +2,7 @@
 
 use super::Scenario;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, RequestId};
-use stentor_entities::ArchiveRetention;
+use stentor_entity_core::ArchiveRetention;
 use stentor_store::{IndexEntry, OwnerList};
 
 impl Scenario {
@@ -26,7 +26,7 @@ impl Scenario {
     pub(crate) fn expires(&mut self) -> Vec<String> {
         let today = u32::try_from(self.now.unix / 86_400_000).unwrap();
         let mut lists = vec![OwnerList::Expired(today)];
-        for stentor_entities::ServedDomain { host, profile, .. } in self.hosts.domains.configured() {
+        for stentor_entity_core::ServedDomain { host, profile, .. } in self.hosts.domains.configured() {
             let ArchiveRetention::Days(days) = profile.archive else { continue };
             let domains = [&*host.domain].into_iter().chain(self.hosts.muc_domain(&host.domain));
             lists

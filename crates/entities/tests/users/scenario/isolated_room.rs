@@ -5,7 +5,7 @@ use stentor_engine::{
     Collection, EntityEvent, EntityKey, Epoch, Now, OutgoingEffect, Precondition, RetireReason, Shell,
     ShellOutput, StoreWrite, WriteBatch, WriteSet,
 };
-use stentor_entities::AnyEntity;
+use stentor_entity_core::AnyEntity;
 use stentor_xmpp::{Jid, Stanza};
 
 impl Scenario {

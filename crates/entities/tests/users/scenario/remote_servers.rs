@@ -5,7 +5,7 @@ use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, InboundDelivery, PeerCommand, PeerConnectionId,
     PeerDisconnect, PeerEvent, RequestId, ToSession,
 };
-use stentor_entities::{FederationConfig, Hosts, InboundDispatch, InboundQueue};
+use stentor_entity_core::{FederationConfig, Hosts, InboundDispatch, InboundQueue};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
 
 impl Scenario {

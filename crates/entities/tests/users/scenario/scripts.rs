@@ -4,9 +4,9 @@ use super::Scenario;
 use serde_json::Value;
 use std::sync::Arc;
 use stentor_engine::EntityEvent;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
-use stentor_entities::scripts::{CompiledScript, HookCall, Script, ScriptHook, ScriptManifest};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_entity_core::scripts::{CompiledScript, HookCall, Script, ScriptHook, ScriptManifest};
 use stentor_xmpp::{IqType, Stanza};
 
 pub(crate) type Hook = fn(&mut HookCall) -> Result<Value, String>;

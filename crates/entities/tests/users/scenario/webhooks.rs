@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, QueryResult, RequestId, Slot, StoreQuery,
 };
-use stentor_entities::webhooks::backlog::{QueueHead, WebhookBatch};
-use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, WebhookEventKind, queue_key};
+use stentor_entity_core::webhooks::backlog::{QueueHead, WebhookBatch};
+use stentor_entity_core::webhooks::{QUEUE_COUNT, Webhook, WebhookEventKind, queue_key};
 use stentor_store::{OwnerList, PreloadReason};
 
 /// The size of a batch.

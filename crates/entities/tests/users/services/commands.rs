@@ -2,7 +2,7 @@
 
 use crate::Scenario;
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_entities::admin_tasks::{AdminCommand, InvitationPage};
+use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Stanza};
 

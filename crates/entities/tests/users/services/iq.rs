@@ -186,8 +186,8 @@ fn the_server_describes_itself() {
 #[test]
 fn capabilities_node_has_the_servers_features() {
     let contacts = vec![("abuse-addresses".to_owned(), vec!["mailto:abuse@a.example".to_owned()])];
-    let host = stentor_entities::HostProfile { contacts, ..Default::default() };
-    let caps = stentor_entities::server_caps(&host);
+    let host = stentor_entity_core::HostProfile { contacts, ..Default::default() };
+    let caps = stentor_accounts::server_caps(&host);
     assert_eq!(caps.attribute("hash"), Some("sha-1"));
     let node = format!("{}#{}", caps.attribute("node").unwrap(), caps.attribute("ver").unwrap());
     let mut scenario = Scenario::online(&[A]);

@@ -3,9 +3,9 @@
 use crate::scenario::key;
 use crate::{Scenario, error};
 use stentor_engine::{EntityCommand, EntityEvent, FromSession, MemberId, SessionKey};
-use stentor_entities::UserLimits;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::BeginSession;
+use stentor_entity_core::UserLimits;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::BeginSession;
 
 const ALICE: &str = "alice@a.example/x";
 const BOB: &str = "bob@b.example/x";

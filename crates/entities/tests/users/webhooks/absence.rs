@@ -2,8 +2,8 @@
 
 use super::*;
 use serde_json::json;
-use stentor_entities::protocol::InternalElement;
-use stentor_entities::protocol::accounts::DisableAccount;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::DisableAccount;
 
 fn offline_webhook_scenario() -> Scenario {
     webhook_scenario(&[WebhookEventKind::MessageOffline])

@@ -4,8 +4,8 @@ use super::*;
 use serde_json::json;
 use std::collections::BTreeSet;
 use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
-use stentor_entities::webhooks::Webhook;
-use stentor_entities::{DomainState, RemovalStep, erasure, transfer};
+use stentor_entity_core::webhooks::Webhook;
+use stentor_entity_core::{DomainState, RemovalStep, erasure, transfer};
 use stentor_transfer::{ImportBatch, ImportProgress, TransferMessage, TransferOwner, TransferRecord};
 use stentor_xmpp::Stanza;
 

@@ -8,7 +8,7 @@ mod rooms;
 use crate::Scenario;
 use crate::scenario::webhook;
 use serde_json::Value;
-use stentor_entities::webhooks::WebhookEventKind;
+use stentor_entity_core::webhooks::WebhookEventKind;
 
 const JULIET: &str = "juliet@a.example/balcony";
 const ROMEO: &str = "romeo@b.example/phone";

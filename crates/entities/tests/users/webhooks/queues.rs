@@ -2,8 +2,8 @@
 
 use super::*;
 use stentor_engine::CommandReply;
-use stentor_entities::webhooks::backlog::WebhookQueueRequest;
-use stentor_entities::webhooks::{QUEUE_COUNT, Webhook, queue_key};
+use stentor_entity_core::webhooks::backlog::WebhookQueueRequest;
+use stentor_entity_core::webhooks::{QUEUE_COUNT, Webhook, queue_key};
 
 fn sends_all(scenario: &mut Scenario, ids: std::ops::Range<u64>) {
     for id in ids {
@@ -40,7 +40,7 @@ fn event_never_overtakes_a_lost_one() {
 #[test]
 fn events_do_not_use_outbox_capacity_of_messages() {
     let limits =
-        stentor_entities::UserLimits { outbox_max: 4, outbox_bytes_max: 4_000, ..Default::default() };
+        stentor_entity_core::UserLimits { outbox_max: 4, outbox_bytes_max: 4_000, ..Default::default() };
     let mut scenario = Scenario::with_limits(limits);
     scenario.come_online(&[JULIET, ROMEO]);
     scenario.enables_sm(JULIET, false);

@@ -69,7 +69,8 @@ fn destroyed_and_recreated_room_has_all_lifecycle_events() {
 fn anonymous_room_keeps_the_author_secret() {
     let mut scenario = ball(&[]);
     let kinds = [WebhookEventKind::RoomMessage, WebhookEventKind::RoomMessageOffline];
-    scenario.has_webhooks(&[stentor_entities::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
+    scenario
+        .has_webhooks(&[stentor_entity_core::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
     says(&mut scenario, JULIET, "1");
     let events = scenario.receives(HOOK);
     assert_eq!(each(&events, "/type"), ["room.message", "room.message.offline"]);
@@ -87,7 +88,8 @@ fn anonymous_room_keeps_the_author_secret() {
 fn subject_is_a_message_that_nobody_misses() {
     let mut scenario = ball(&[]);
     let kinds = [WebhookEventKind::RoomMessage, WebhookEventKind::RoomMessageOffline];
-    scenario.has_webhooks(&[stentor_entities::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
+    scenario
+        .has_webhooks(&[stentor_entity_core::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
     scenario.sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));
     let events = scenario.receives(HOOK);
     assert_eq!(each(&events, "/type"), ["room.message"]);

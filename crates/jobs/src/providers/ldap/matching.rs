@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use stentor_entities::groups::GroupRecord;
+use stentor_entity_core::groups::GroupRecord;
 use stentor_logins::ldap::LdapGroup;
 
 use crate::groups::group_id;

@@ -94,7 +94,7 @@ impl LdapSyncPlan {
 
 #[cfg(test)]
 mod tests {
-    use stentor_entities::account_model::ExternalIdentity;
+    use stentor_entity_core::account_model::ExternalIdentity;
     use stentor_logins::ProviderIdentity;
 
     use super::*;

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::CommandReply;
-use stentor_entities::registry;
+use stentor_entity_core::registry;
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::BareJid;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use stentor_entities::DomainState;
+use stentor_entity_core::DomainState;
 use stentor_logins::ldap::{LdapProvider, LdapUserStatus, LdapUsers};
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;

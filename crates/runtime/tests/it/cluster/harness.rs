@@ -11,7 +11,8 @@ use stentor_cluster::GossipKeys;
 use stentor_engine::{
     CommandReply, EntityCommand, EntityKey, MemberId, RegistryRequest, RegistryResponse, RoutingTable, Slot,
 };
-use stentor_entities::{HostProfile, Hosts, KINDS, UserLimits, VirtualHost};
+use stentor_entities::KINDS;
+use stentor_entity_core::{HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_runtime::cluster::{
     ClusterConfig, ClusterEndpoint, ClusterHandle, ClusterJoinError, ClusterJoiner, ClusterStatus,
 };

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use serde::Serialize;
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
-use stentor_entities::IceServer;
+use stentor_entity_core::IceServer;
 use turn_types::stun::attribute::ErrorCode;
 
 use super::turn_client::{TurnClient, TurnError};

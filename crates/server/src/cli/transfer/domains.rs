@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::operations::transfer::{Describe, DomainImportSettings};
-use stentor_entities::transfer::DryRun;
-use stentor_entities::{ArchiveRetention, HostProfile, Hosts, UserLimits};
+use stentor_entities::DryRun;
+use stentor_entity_core::{ArchiveRetention, HostProfile, Hosts, UserLimits};
 use stentor_transfer::{TransferCredentials, TransferOwner};
 
 use super::server::call;

@@ -12,7 +12,7 @@ use stentor_admin::inputs::DomainInput;
 use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
 use stentor_admin::operations::upgrade;
 use stentor_engine::FormatLevel;
-use stentor_entities::transfer::owner_key;
+use stentor_entity_core::transfer::owner_key;
 use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, MigrationError};
 use stentor_transfer::TransferOwner;
 

@@ -15,7 +15,8 @@ use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::operations::transfer;
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_engine::FormatLevel;
-use stentor_entities::transfer::{DryRun, ImportWarning, owner_key};
+use stentor_entities::DryRun;
+use stentor_entity_core::transfer::{ImportWarning, owner_key};
 use stentor_import::{ImportSpool, MigrationReport, OwnerImportPlan};
 use stentor_transfer::{
     CHUNK_BYTES, FileRequest, FileResponse, ImportBatch, ImportManifest, ImportProgress, TransferOwner,

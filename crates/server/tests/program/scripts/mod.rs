@@ -8,7 +8,7 @@ mod web_requests;
 use std::fs;
 
 use serde_json::{Value, json};
-use stentor_entities::webhooks::QUEUE_COUNT;
+use stentor_entity_core::webhooks::QUEUE_COUNT;
 use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::metrics::values;

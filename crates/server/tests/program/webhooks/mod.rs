@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use stentor_entities::webhooks::{QUEUE_COUNT, WebhookEventKind};
+use stentor_entity_core::webhooks::{QUEUE_COUNT, WebhookEventKind};
 
 use receiver::{MockWebhookReceiver, ReceiverBehavior};
 use stentor_testkit::checked::{CheckedServer, address, wait_for};

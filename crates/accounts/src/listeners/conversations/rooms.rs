@@ -1,0 +1,174 @@
+//! The chats of rooms to which the account subscribes. They are counted in the room's own log, as far as the account
+//! may read that.
+//!
+//! Each chat has an address of its own. Private messages in a room of this server are a chat with the occupant's
+//! address. The room's own messages to the account, such as an invitation, are listed only while its log has no chat.
+//! Both need format level 4.
+
+use super::ConversationView;
+use super::records::ChatRecord;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_entity_core::archive::ArchiveIdCipher;
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
+use stentor_entity_core::protocol::subscriptions::RoomLogRange;
+use stentor_entity_core::room_model::RoomMessage;
+use stentor_entity_core::state::stored;
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Jid};
+
+/// Each [`EndedSubscription`] under its room's address.
+const ENDED: Collection = Collection("unsubscribed");
+
+/// The end of the last subscription to a room. It is stored even if the account has no list yet.
+#[derive(Serialize, Deserialize)]
+pub(super) struct EndedSubscription {
+    /// The room's own messages are read up to this entry of the account's log.
+    pub read: u64,
+}
+
+impl EndedSubscription {
+    /// Parses the result of [`ConversationView::ended_subscription_query`].
+    pub(super) fn from_rows(query_result: Option<&QueryResult>) -> Option<Self> {
+        let Some(QueryResult::Records(records)) = query_result else { return None };
+        stored::decode(&records.first()?.value)
+    }
+}
+
+/// The name of a room's chat. The room's bare address names the room's own messages to the account.
+pub(super) fn room_chat_name(room: &str) -> Box<str> {
+    format!("{room}/").into()
+}
+
+/// The room whose chat has this name.
+pub(super) fn room_for_chat(chat: &str) -> Option<&str> {
+    chat.split_once('/').and_then(|(room, nick)| nick.is_empty().then_some(room))
+}
+
+/// The sort position of a room's entry among the last messages of all chats. Rooms that get a message in the same
+/// millisecond have the same numbers, and a page must not end between equal positions.
+pub(super) fn sort_position(room: &BareJid, id: u64) -> u64 {
+    let serials = 1 << LogId::SERIAL_BITS;
+    id - id % serials + u64::from(EntityKey::Room(room.clone()).slot().number()) % serials
+}
+
+impl ConversationView<'_> {
+    /// The room and the readable part of its log, if this is the chat of a subscription.
+    pub(super) fn room_log(&self, chat: &str) -> Option<(BareJid, RoomLogRange)> {
+        let subscription = self
+            .all_listeners()
+            .subscriptions()
+            .get(room_for_chat(chat)?)
+            .filter(|subscription| !subscription.is_over)?;
+        Some((BareJid::parse(&subscription.room).ok()?, subscription.log_after_gaps()))
+    }
+
+    /// The name of the chat that a client means by this address.
+    pub(super) fn chat_with(&self, address: &Jid) -> Box<str> {
+        let is_room =
+            address.is_bare() && self.all_listeners().subscriptions().contains_key(address.as_str());
+        if is_room { room_chat_name(address.as_str()) } else { self.direct_chat_name(address) }
+    }
+
+    /// The name of the chat to which an entry of the account's own log belongs.
+    pub(super) fn chat_of(&self, entry: &LogEntry) -> Option<Box<str>> {
+        entry.peer().map(|peer| self.direct_chat_name(peer))
+    }
+
+    fn direct_chat_name(&self, peer: &Jid) -> Box<str> {
+        if has_own_chat(peer, self.hosts()) { peer.as_str().into() } else { contact(peer) }
+    }
+
+    /// The name of the other chat with the same address: that of a room's log, or that of the room's own messages.
+    pub(super) fn same_address_chat(&self, chat: &str) -> Option<Box<str>> {
+        if self.hosts().level < FormatLevel::V4 {
+            return None;
+        }
+        match room_for_chat(chat) {
+            Some(room) => Some(room.into()),
+            None => self.all_listeners().subscriptions().contains_key(chat).then(|| room_chat_name(chat)),
+        }
+    }
+
+    /// Marks the room's own messages as read if its subscription has ended, so that old invitations do not return as new.
+    pub(super) fn mark_read_if_ended(&mut self, room: &str) {
+        let subscription = self.all_listeners().subscriptions().get(room);
+        let is_current = subscription.is_some_and(|subscription| !subscription.is_over);
+        if is_current || self.hosts().level < FormatLevel::V4 || self.check_available().is_err() {
+            return;
+        }
+        let record = stored::encode(&EndedSubscription { read: self.delivery().tail().0 });
+        self.out.put(ENDED, room, record);
+        self.record_change(room.into());
+    }
+
+    /// The query for the [`EndedSubscription`], if this is the chat of a room's own messages.
+    pub(super) fn ended_subscription_query(&self, chat: &str) -> Option<StoreQuery> {
+        let (_, domain) = chat.split_once('@')?;
+        let is_room = self.hosts().is_room_service(domain);
+        is_room.then(|| StoreQuery::RecordsByKey {
+            collection: ENDED,
+            keys: [chat.into()].into_iter().collect(),
+        })
+    }
+
+    /// The cipher for the public ids of a chat's entries.
+    pub(super) fn archive_ids(&self, chat: &str) -> ArchiveIdCipher {
+        self.room_log(chat).map_or(*self.ids(), |(_, log)| log.ids)
+    }
+
+    /// The query for a chat's entries before this one, the newest first.
+    pub(super) fn older_entries_query(&self, chat: &str, before: LogId, limit: u32) -> StoreQuery {
+        let Some((room, log)) = self.room_log(chat) else {
+            return StoreQuery::LogBetween {
+                contact: chat.split('/').next().map(Into::into),
+                after: LogId(0),
+                before,
+                is_backward: true,
+                limit,
+            };
+        };
+        let after = LogId(log.start);
+        let before = before.min(LogId(log.last).next());
+        StoreQuery::ForOwner(
+            EntityKey::Room(room),
+            Box::new(StoreQuery::LogBetween { contact: None, after, before, is_backward: true, limit }),
+        )
+    }
+
+    /// The query for the entry that a chat shows.
+    pub(super) fn displayed_entry_query(&self, chat: &ChatRecord) -> StoreQuery {
+        let entry = StoreQuery::LogAfter { after: LogId(chat.shown.saturating_sub(1)), limit: 1 };
+        match self.room_log(&chat.with) {
+            Some((room, _)) => StoreQuery::ForOwner(EntityKey::Room(room), Box::new(entry)),
+            None => entry,
+        }
+    }
+
+    /// Parses the result of `displayed_entry_query`. `None` if the entry has left the archive.
+    pub(super) fn parse_entry(&self, chat: &ChatRecord, row: &LogRow) -> Option<LogEntry> {
+        if row.id.0 != chat.shown {
+            return None;
+        }
+        let entry = LogEntry::parse(&row.value).ok()?;
+        if room_for_chat(&chat.with).is_none() {
+            return Some(entry).filter(|entry| entry.is_archived);
+        }
+        if !matches!(entry.direction, EntryDirection::Groupchat(_)) {
+            return None;
+        }
+        let (room, log) = self.room_log(&chat.with)?;
+        let (room_message, _) = RoomMessage::from_row(row, &room, &log.ids)
+            .filter(|(room_message, _)| !room_message.is_retracted())?;
+        Some(LogEntry { stanza: room_message.stanza.with_to(self.jid()), ..entry })
+    }
+
+    /// Has the subscribed rooms counted anew in which a request to block (XEP-0191) names an occupant, or the room.
+    pub(super) fn recount_blocked_rooms(&mut self, block: &Element) {
+        for address in block.children().filter_map(|item| Jid::parse(item.attribute("jid")?).ok()) {
+            if self.all_listeners().subscriptions().contains_key(address.bare()) {
+                self.record_change(room_chat_name(address.bare()));
+            }
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! The account's side of [groups]: it puts their members on its roster, and their rooms among its
+//! bookmarks.
+
+use crate::user::{
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, RequestOrigin, SharedContacts, and_then, exclusive, query_then, respond_with,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use stentor_engine::{InjectedBugs, QueryResult};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::groups::{self, account_created_at, account_query};
+use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
+use stentor_entity_core::protocol::groups::{
+    GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
+};
+use stentor_entity_core::protocol::nodes::SetBookmark;
+use stentor_entity_core::protocol::{InternalElement, json};
+use stentor_entity_core::state::{ListenerRecoverFn, stored};
+use stentor_xmpp::{Stanza, StanzaKind};
+
+/// The name of the record of [`AccountGroups`], in the collection `state`.
+const GROUPS_RECORD: &str = "groups";
+/// Groups of one account. A further one does not take it as a member.
+const GROUPS_MAX: usize = 1_000;
+
+/// The groups of an account.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct AccountGroups {
+    v: u8,
+    /// The version of the last update.
+    version: u64,
+    groups: BTreeMap<String, GroupMembership>,
+}
+
+type AccountGroupsView<'a> = AccountView<'a, AccountGroups>;
+
+impl AccountListener for AccountGroups {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(GROUPS_RECORD, |joined, record| *joined = stored::decode(record).unwrap_or_default())];
+
+    #[inline]
+    fn on_fact(account: &mut AccountGroupsView<'_>, fact: AccountFact<'_>) {
+        if let AccountFact::Removing { .. } = fact {
+            let key = groups::key(account.jid());
+            let reports = account
+                .groups
+                .iter()
+                .map(|(id, membership)| GroupMemberRemoval { id: id.clone(), created: membership.created });
+            let reports: Vec<_> =
+                reports.map(|removal| (key.clone(), removal.to_message(account.jid(), key.jid()))).collect();
+            account.post(reports);
+        }
+    }
+
+    /// A user who blocks the server's domain is still in its groups.
+    #[inline]
+    fn filter_incoming(
+        account: &mut AccountGroupsView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        if filter_stage != FilterStage::First
+            || stanza.kind() != StanzaKind::Iq
+            || !GroupUpdate::is_in(stanza)
+        {
+            return FilterStep::Continue;
+        }
+        if account.status().exists {
+            account.handle_iq(RequestOrigin::Server, IqTarget::Operator, stanza);
+        } else if let Some(update) = GroupUpdate::from_stanza(stanza) {
+            account.confirm(update, None);
+        }
+        FilterStep::CONSUMED
+    }
+
+    fn groups(&self) -> Vec<&str> {
+        self.groups.keys().map(String::as_str).collect()
+    }
+
+    /// An update runs exclusively, since it changes bookmarks.
+    fn handle_iq(
+        account: &mut AccountGroupsView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        if iq_target == IqTarget::Operator && request.decode::<ListAccountGroups>().is_ok() {
+            let address = |id| format!("{id}@{}", account.jid().domain());
+            return Some(respond_with(&AddressList {
+                addresses: account.groups.keys().map(address).collect(),
+            }));
+        }
+        if iq_target != IqTarget::Operator {
+            return None;
+        }
+        let update = request.decode().ok()?;
+        Some(exclusive(|_: &mut AccountGroupsView<'_>, _| {
+            query_then(account_query(), |account, request, rows| {
+                check_update(account, request, update, &rows)
+            })
+        }))
+    }
+}
+
+fn check_update(
+    account: &mut AccountGroupsView<'_>,
+    request: &IqRequest<'_>,
+    update: GroupUpdate,
+    query_result: &[QueryResult],
+) -> HandlerResult {
+    if update.version < account.version {
+        return Ok(HandlerResponse::Deferred);
+    }
+    let before = account.groups.get(&update.id).cloned();
+    let next = update.membership.as_ref();
+    let is_full = next.is_some() && before.is_none() && account.groups.len() >= GROUPS_MAX;
+    if is_full {
+        let text = format!(
+            "An account can be in at most {GROUPS_MAX} groups, so {} has left {}. Remove the account from \
+                 another group first.",
+            account.jid(),
+            update.id
+        );
+        account.out.limit_reached(text);
+    }
+    if is_full || next.is_some_and(|next| Some(next.created) != account_created_at(query_result)) {
+        account.confirm(update, None);
+        return Ok(HandlerResponse::Deferred);
+    }
+    // The bookmarks come first. If the user is lost before the rest is stored, the update is retried.
+    let room =
+        |membership: Option<&GroupMembership>| membership.and_then(|membership| membership.room.clone());
+    let left = room(before.as_ref()).filter(|left| Some(left) != room(next).as_ref());
+    let removal =
+        account.bookmark(request, left.map(|room| SetBookmark { room, name: None, old_name: None }));
+    and_then(account, request, removal, move |account, request, _| {
+        let addition = account.bookmark(request, bookmark_change(before.as_ref(), &update));
+        and_then(account, request, addition, |account, _, rejection| {
+            if let Some(text) = rejection.map(|error| error.text.unwrap_or_default()) {
+                account.notify_limit(&format!("The room of your group could not be bookmarked. {text}"));
+            }
+            account.apply(update);
+            Ok(HandlerResponse::Deferred)
+        })
+    })
+}
+
+/// Adds or renames the bookmark of the group's room, if that is due. One that the user has removed does not come back.
+fn bookmark_change(before: Option<&GroupMembership>, update: &GroupUpdate) -> Option<SetBookmark> {
+    let Some(GroupMembership { name, room: Some(room), .. }) = &update.membership else { return None };
+    let old_name =
+        before.filter(|before| before.room.as_ref() == Some(room)).map(|before| before.name.clone());
+    let is_due = old_name.as_ref() != Some(name) && (before.is_some() || !update.is_imported);
+    is_due.then(|| SetBookmark { room: room.clone(), name: Some(name.clone()), old_name })
+}
+
+impl AccountGroupsView<'_> {
+    /// Passes a change to the listener that manages the bookmarks, as a part of this request.
+    fn bookmark(&mut self, request: &IqRequest<'_>, change: Option<SetBookmark>) -> HandlerResult {
+        change.map_or(Ok(HandlerResponse::Empty), |change| {
+            self.call_next(IqTarget::Operator, &IqRequest { payload: change.to_element(), ..*request })
+        })
+    }
+
+    fn confirm(&mut self, GroupUpdate { id, version, .. }: GroupUpdate, missing: Option<usize>) {
+        let local = self.jid().local().unwrap_or_default().to_owned();
+        let key = groups::key(self.jid());
+        let ack = GroupUpdateAck { id, version, local, missing }.to_command(key.jid());
+        self.out.relay(key, ack);
+    }
+
+    fn apply(&mut self, update: GroupUpdate) {
+        let label = update.membership.as_ref().map_or("", |membership| &membership.name);
+        let keeps = update.membership.is_none()
+            && self.hosts().injected_bugs.is_enabled(InjectedBugs::KEEP_CONTACTS_OF_A_GROUP);
+        let contacts = SharedContacts { id: &update.id, label, contacts: &update.contacts };
+        let missing = if keeps { 0 } else { self.share_contacts(contacts) };
+        self.v = 1;
+        self.version = update.version;
+        match &update.membership {
+            Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),
+            None => self.groups.remove(&update.id),
+        };
+        let record = json(&**self);
+        self.out.put(STATE, GROUPS_RECORD, record);
+        if missing > 0 {
+            let jid = self.jid();
+            let limit = self.hosts().limits.roster_items_max;
+            let text = format!(
+                "The roster of {jid} is limited to {limit} contacts, so it lacks {missing} of the group {label}. \
+                 Raise limits.roster_contacts_max."
+            );
+            self.notify_limit(&text);
+        }
+        self.confirm(update, Some(missing));
+    }
+}

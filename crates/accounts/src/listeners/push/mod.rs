@@ -1,0 +1,188 @@
+//! Push notifications: the clients that can be woken, and when they are.
+
+mod badge;
+mod devices;
+mod direct;
+mod notification;
+mod publish;
+mod queue;
+mod reminders;
+mod schedule;
+mod tigase;
+mod title;
+mod undecided;
+mod xep_0357_push;
+mod xep_0492_muted;
+
+use crate::user::{
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ProtocolFeature, WakeableClient, respond_with,
+};
+use std::collections::BTreeMap;
+use stentor_engine::StoredRecord;
+use stentor_entity_core::protocol::push::{PushDeviceMessage, PushResponse};
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
+use stentor_entity_core::stanza::xep_0359_stanza_ids::add_stanza_id;
+use stentor_entity_core::state::ListenerRecoverFn;
+use stentor_entity_core::transfer::ImportResult;
+use stentor_transfer::TransferRecord;
+use stentor_xmpp::{Jid, Stanza, ns};
+use undecided::{UNDECIDED_RECORD, UndecidedMessages};
+use xep_0357_push::{PUSH_RECORD, PushRegistration};
+
+/// The timer by which clients have to acknowledge their messages.
+const ACK_TIMER: u64 = 0;
+/// The timer after which the badges are checked.
+const BADGE_TIMER: u64 = 1;
+/// Timer ids from here on retry a notification.
+const RETRY_TIMER_BASE: u64 = 256;
+
+/// The clients of an account that can be woken.
+#[derive(Debug, Default)]
+pub(crate) struct PushListener {
+    clients: Vec<PushRegistration>,
+    undecided: UndecidedMessages,
+    /// The number of the last timer for a notification.
+    timers: u32,
+    /// The number of the last request to a push service.
+    last_request: u64,
+    is_badge_timer_set: bool,
+    /// True if the stored registrations have a pending notification.
+    has_stored_pending: bool,
+    /// The devices that were reported to the host.
+    claims: devices::DeviceClaims,
+    /// Only at that host: the devices whose messages wait for a lookup.
+    lookups: BTreeMap<String, devices::DeviceLookup>,
+}
+
+/// An account with its push registrations.
+type PushView<'a> = AccountView<'a, PushListener>;
+
+impl AccountListener for PushListener {
+    const FEATURES: &[ProtocolFeature] = &[xep_0357_push::FEATURE];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(PUSH_RECORD, Self::recover), (UNDECIDED_RECORD, |push, record| push.undecided.recover(record))];
+
+    #[inline]
+    fn on_fact(account: &mut PushView<'_>, fact: AccountFact<'_>) {
+        let at = account.now.unix;
+        match fact {
+            AccountFact::ClientsRemoved(predicate) => account.remove_registrations(predicate),
+            _ if account.existing_state().is_none_or(|push| push.clients.is_empty()) => {}
+            AccountFact::Stored(id, entry) => {
+                let mut message = entry.stanza.clone();
+                add_stanza_id(&mut message, account.jid(), &account.ids().encode(id));
+                account.wake_for(entry.at, &message);
+            }
+            AccountFact::Erased(id) => {
+                let id = account.ids().encode(id);
+                account.remove_queued_text(&id);
+                account.forget_deleted(&id);
+            }
+            AccountFact::Unread { ticket: badge::BADGE_TICKET, count: Some(count) } => {
+                account.lower_badges(count)
+            }
+            AccountFact::Unread { ticket, count } => {
+                if let Ok(request) = ticket.parse() {
+                    account.call_with_count(request, count);
+                }
+            }
+            // A read marker, an answer or a deletion. The list of chats counts them only later, or when it is asked.
+            AccountFact::Sent { .. }
+            | AccountFact::SendRefused(_)
+            | AccountFact::Deleted(_)
+            | AccountFact::Pruned
+            | AccountFact::ItemPublished { node: ns::DISPLAYED, .. }
+            | AccountFact::UnreadDecreased => account.schedule_badge_check(),
+            AccountFact::Removing { .. } => {
+                account.clients.clear();
+                account.claim_devices();
+            }
+            AccountFact::DeliveredTransient(stanza) => account.wake_for(at, stanza),
+            AccountFact::ClientAwake(name) => account.record_awake(name),
+            AccountFact::ClientExpiring(name) => account.remind(at, name),
+            AccountFact::ClientEnded(name) => account.cancel_reminder(name),
+            AccountFact::IqResponse(None, response) => match PushResponse::from_stanza(response) {
+                Some(push_response) => account.on_app_response(at, push_response),
+                None => account.on_push_response(at, response),
+            },
+            AccountFact::ClientDetached { .. } | AccountFact::Retiring => account.store_undecided(),
+            AccountFact::EventEnd { is_reattaching: false } => {
+                // Each access through the view searches the listeners' states, and most accounts have no push.
+                let push: &Self = account;
+                if !push.clients.is_empty() || push.undecided.needs_update() {
+                    account.update_reminders(at);
+                    account.update_undecided();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn handle_iq(
+        account: &mut PushView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        match (iq_target, request.payload.namespace()) {
+            (IqTarget::OwnAccount, ns::PUSH) => Some(xep_0357_push::handle_request(account, request)),
+            (IqTarget::Operator, ns::PUSH) => {
+                Some(Ok(HandlerResponse::Payload(account.report(account.clients()))))
+            }
+            (IqTarget::Operator, PushResponse::NAMESPACE) => Some(respond_with(&account.all_registered())),
+            _ => None,
+        }
+    }
+
+    #[inline]
+    fn filter_incoming(account: &mut PushView<'_>, filter_stage: FilterStage, stanza: &Stanza) -> FilterStep {
+        let child =
+            (filter_stage == FilterStage::First).then(|| stanza.child_in(PushResponse::NAMESPACE)).flatten();
+        let device_message =
+            child.and_then(|(_, child)| PushDeviceMessage::decode(Some(&stanza.element(child))));
+        device_message.zip(stanza.from()).map_or(FilterStep::Continue, |(device_message, from)| {
+            account.handle_device_message(device_message, from.to_bare())
+        })
+    }
+
+    fn waits_for(&self, sender: &Jid) -> bool {
+        self.lookups.values().any(|lookup| lookup.blocks(sender))
+    }
+
+    fn on_timer(account: &mut PushView<'_>, timer: u64) {
+        match timer.checked_sub(RETRY_TIMER_BASE) {
+            Some(timer) => account.retry_push(account.now.unix, timer as u32),
+            None if timer == BADGE_TIMER => account.on_badge_timer(),
+            None => account.on_ack_timeout(),
+        }
+    }
+
+    fn import(
+        account: &mut PushView<'_>,
+        record: &TransferRecord,
+        _: &mut Vec<String>,
+    ) -> Option<ImportResult> {
+        matches!(record, TransferRecord::Push { .. }).then(|| account.import_push(record))
+    }
+
+    fn export(record: &StoredRecord) -> Vec<TransferRecord> {
+        xep_0357_push::exported(record)
+    }
+
+    fn wakeable(&self) -> Vec<WakeableClient<'_>> {
+        let described = self.clients.iter().map(|client| WakeableClient {
+            client: &client.resource,
+            service: &client.service,
+            is_disabled: client.is_off,
+            woken_at: client.woken,
+            last_error: client.answer.as_ref().and_then(|(_, error)| error.as_deref()),
+        });
+        described.collect()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.clients.iter().all(|client| client.pending.is_none())
+            && self.undecided.is_idle()
+            && !self.is_badge_timer_set
+    }
+}

@@ -1,0 +1,128 @@
+//! Delivers a user's report to the list that operators read: the account sends it to its host, which stores it.
+
+mod xep_0377_reports;
+
+use crate::user::{
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
+};
+use stentor_engine::{EntityKey, FormatLevel, QueryResult};
+use stentor_entity_core::Hosts;
+use stentor_entity_core::admin_tasks::reports::{self, UserReport};
+use stentor_entity_core::admin_tasks::{self, AdminCommand};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_xmpp::{BareJid, FullJid, Stanza};
+
+/// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
+const REPORTS_PER_HOUR_MAX: u32 = 100;
+/// Expired reports that are removed with each new one.
+const EXPIRY_BATCH_SIZE: u32 = 8;
+
+/// The number of reports that the account has filed in an hour since 1970.
+#[derive(Default)]
+pub(crate) struct AbuseReportListener {
+    hour: u64,
+    filed: u32,
+}
+
+/// An account that reports, or the host that stores the reports.
+type AbuseReportView<'a> = AccountView<'a, AbuseReportListener>;
+
+impl AccountListener for AbuseReportListener {
+    const FEATURES: &[ProtocolFeature] = &[xep_0377_reports::FEATURE];
+
+    #[inline]
+    fn on_fact(account: &mut AbuseReportView<'_>, fact: AccountFact<'_>) {
+        if let AccountFact::Blocked(request) = fact {
+            account.report_blocked(request);
+        }
+    }
+
+    /// Stores a report at the host, and removes some that have expired.
+    #[inline]
+    fn filter_incoming(
+        host: &mut AbuseReportView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        let report = (filter_stage == FilterStage::Guarded && host.jid().local().is_none())
+            .then(|| UserReport::from_stanza(stanza));
+        let Some(report) = report.flatten() else { return FilterStep::Continue };
+        for (collection, name, value) in report.records() {
+            host.out.put(collection, name, value);
+        }
+        if let Some(room) = room_to_query(host.hosts(), host.jid(), &report) {
+            let query = report.to_command(&room);
+            host.out.relay(EntityKey::Room(room), query);
+        }
+        host.query(vec![reports::expired_query(EXPIRY_BATCH_SIZE, host.now.unix)], |host, rows| {
+            _ = host.remove_reports(&rows)
+        });
+        FilterStep::CONSUMED
+    }
+
+    fn handle_iq(
+        host: &mut AbuseReportView<'_>,
+        iq_target: IqTarget,
+        request: &IqRequest<'_>,
+    ) -> Option<HandlerResult> {
+        let is_operator_request = iq_target == IqTarget::Operator && host.jid().local().is_none();
+        if !is_operator_request {
+            return None;
+        }
+        let AdminCommand::Dismiss(ids) = request.decode().ok()? else { return None };
+        let remove = |host: &mut AbuseReportView<'_>, _: &IqRequest<'_>, query_result: Vec<QueryResult>| {
+            Ok(HandlerResponse::Payload(admin_tasks::response_payload(&host.remove_reports(&query_result))))
+        };
+        Some(exclusive(move |_: &mut AbuseReportView<'_>, _| {
+            query_then(vec![reports::query_by_ids(&ids)], remove)
+        }))
+    }
+}
+
+impl AbuseReportView<'_> {
+    /// True if the account exists, and its host stores what it sends.
+    fn stores_messages(&self) -> bool {
+        self.status().exists && self.hosts().get(self.jid().domain()).is_some_and(|host| host.keep)
+    }
+
+    /// Removes the reports that the store has read, and counts them.
+    fn remove_reports(&mut self, query_result: &[QueryResult]) -> usize {
+        let (found, _) = reports::parse_reports(query_result);
+        for (collection, name, _) in found.iter().flat_map(UserReport::records) {
+            self.out.delete(collection, name);
+        }
+        found.len()
+    }
+
+    /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
+    pub(crate) fn file_report(&mut self, report: &UserReport) {
+        if self.hosts().level < FormatLevel::V2 {
+            return;
+        }
+        let host = self.jid().to_domain();
+        let hour = self.now.unix / 3_600_000;
+        let target = EntityKey::User(host.clone());
+        let filed = if self.hour == hour { self.filed } else { 0 };
+        if filed >= REPORTS_PER_HOUR_MAX || self.delivery().is_full(&self.hosts().limits, &target) {
+            self.out.limit_reached(
+                "The account is sending abuse reports too fast, so a report was only logged, not stored.",
+            );
+            return;
+        }
+        self.hour = hour;
+        self.filed = filed + 1;
+        let message = report.to_message(&host, &host);
+        match self.stores_messages() {
+            true => self.post([(target, message)]),
+            false => self.out.relay(target, message),
+        }
+    }
+}
+
+/// The room that knows the author of a report, if that has none yet.
+pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
+    let room = FullJid::parse(&report.reported).ok()?.to_bare();
+    let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
+    (is_own && report.author.is_none() && hosts.level >= FormatLevel::V3).then_some(room)
+}

@@ -1,0 +1,441 @@
+//! The account's side: it stores its subscriptions, and handles the notices of their rooms.
+
+use super::delivery::SubscriptionPage;
+use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
+use std::collections::BTreeSet;
+use stentor_engine::{
+    EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,
+};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::protocol::subscriptions::{
+    DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
+    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap,
+    TransientEventMarker,
+};
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
+use stentor_entity_core::room_model::RoomMessage;
+use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
+use stentor_entity_core::stanza::xep_0045_status::codes;
+use stentor_entity_core::state::{ListenerRecoverFn, stored};
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
+
+/// The prefix of the name of each subscription's record.
+const SUBSCRIPTION_PREFIX: &str = "subscription ";
+/// Subscriptions of one account.
+const SUBSCRIPTIONS_MAX: usize = 1_000;
+/// Gaps of one subscription. With a further one, the messages before the oldest are no longer delivered.
+const GAPS_MAX: usize = 100;
+/// Milliseconds until positions that have moved are stored.
+const SAVE_DELAY: u64 = 1_000;
+/// The last entries that can still wake a phone, if their notices were lost.
+const MISSED_MAX: u32 = 16;
+
+/// The subscriptions of an account.
+#[derive(Default)]
+pub(crate) struct AccountMucSub {
+    pub(super) all: RoomSubscriptions,
+    /// The rooms whose subscriptions differ from their records.
+    pub(super) unsaved: BTreeSet<Box<str>>,
+    /// The rooms whose logs are being read.
+    pub(super) reading: BTreeSet<Box<str>>,
+    /// True if a client may be able to take more, or may have acknowledged some.
+    pub(super) is_due: bool,
+    is_timer_set: bool,
+}
+
+pub(super) type AccountMucSubView<'a> = AccountView<'a, AccountMucSub>;
+
+impl AccountListener for AccountMucSub {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(SUBSCRIPTION_PREFIX, |state, record| {
+        state.all.extend(
+            stored::decode::<RoomSubscription>(record)
+                .map(|subscription| (subscription.room.as_str().into(), subscription)),
+        );
+        state.is_due = true;
+    })];
+
+    #[inline]
+    fn on_fact(account: &mut AccountMucSubView<'_>, fact: AccountFact<'_>) {
+        match fact {
+            AccountFact::ClientAwake(_) | AccountFact::PresenceSent(_) if !account.all.is_empty() => {
+                account.is_due = true
+            }
+            AccountFact::EventEnd { is_reattaching: false }
+                if account.existing_state().is_some_and(|state| state.is_due) =>
+            {
+                account.deliver_all()
+            }
+            AccountFact::PresenceReceived(presence) if !account.all.is_empty() => {
+                account.sync_with_session(presence)
+            }
+            AccountFact::Retiring if !account.unsaved.is_empty() => account.save_all(),
+            AccountFact::Removing { .. } => {
+                let rooms = account.all.keys().filter_map(|room| BareJid::parse(room).ok());
+                let messages: Vec<_> = rooms.map(|room| account.decline(room)).collect();
+                if !messages.is_empty() {
+                    account.post(messages);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a room's notices before the guards do, since a room that the account has blocked would retransmit them.
+    #[inline]
+    fn filter_incoming(
+        account: &mut AccountMucSubView<'_>,
+        filter_stage: FilterStage,
+        stanza: &Stanza,
+    ) -> FilterStep {
+        let Some((_, child)) = (filter_stage == FilterStage::First).then(|| stanza.child_in(NS)).flatten()
+        else {
+            return FilterStep::Continue;
+        };
+        if !stanza.is_error()
+            && let Some(notice) = SubscriberMessage::decode(Some(&stanza.element(child)))
+            && let Some(room) = stanza.from().map(Jid::to_bare)
+        {
+            let is_end = matches!(notice, SubscriberMessage::RoomSubscriptionEnd(_));
+            let step =
+                if is_end { account.check_end_actor(stanza) } else { account.check_actor(&room, stanza) };
+            match step {
+                FilterStep::Continue => account.handle_notice(notice, room, stanza),
+                deferred @ FilterStep::Done(ForwardOutcome::Deferred) => return deferred,
+                FilterStep::Done(_) if is_end => account.handle_notice(notice, room, &without_reason(stanza)),
+                FilterStep::Done(_) => {
+                    let (room, message) = account.decline(room);
+                    account.out.relay(room, message);
+                }
+            }
+        }
+        FilterStep::CONSUMED
+    }
+
+    /// Fills in a client's request for its subscriptions, since the room service does not know them.
+    fn rewrite_outgoing(account: &mut AccountMucSubView<'_>, _: usize, stanza: &mut Stanza) {
+        if stanza.kind() != StanzaKind::Iq
+            || stanza.iq_type() != IqType::Get
+            || !stanza.has_child("subscriptions", ns::MUCSUB)
+        {
+            return;
+        }
+        let Some(service) = stanza.to().filter(|to| account.hosts().is_room_service(to.as_str())) else {
+            return;
+        };
+        let is_at_service = |subscription: &&RoomSubscription| {
+            subscription.room.split_once('@').is_some_and(|(_, at)| at == service.as_str())
+        };
+        let current = account.all.values().filter(|subscription| !subscription.is_over).filter(is_at_service);
+        let list =
+            mucsub::subscriptions_element(current.map(|subscription| {
+                (Some(&*subscription.room), &*subscription.nick, subscription.log.nodes)
+            }));
+        stanza.remove(|child| child.namespace == ns::MUCSUB);
+        stanza.push(&list);
+    }
+
+    fn on_timer(account: &mut AccountMucSubView<'_>, _: u64) {
+        account.is_timer_set = false;
+        account.is_due = true;
+        account.save_all();
+    }
+
+    fn subscriptions(&self) -> Option<&RoomSubscriptions> {
+        Some(&self.all)
+    }
+
+    fn is_idle(&self) -> bool {
+        !self.is_timer_set && self.reading.is_empty()
+    }
+}
+
+/// Returns the store query for a room's entries after `after`, up to the last that the account may read.
+pub(super) fn entries_query(
+    room: &BareJid,
+    after: u64,
+    log: &RoomLogRange,
+    is_backward: bool,
+    limit: u32,
+) -> Vec<StoreQuery> {
+    let after = LogId(after);
+    let before = LogId(log.last).next();
+    let between = StoreQuery::LogBetween { contact: None, after, before, is_backward, limit };
+    vec![StoreQuery::ForOwner(EntityKey::Room(room.clone()), Box::new(between))]
+}
+
+/// The part of a room's message that is meant for the clients.
+fn client_part(stanza: &Stanza) -> Stanza {
+    let mut notice = stanza.clone();
+    notice.remove(|child| child.namespace == NS);
+    notice
+}
+
+/// The notice of a room's end, without the reason and the replacement that its owner has named.
+fn without_reason(stanza: &Stanza) -> Stanza {
+    let mut notice = stanza.clone();
+    notice.remove(|child| child.is("x", ns::MUC_USER));
+    notice.with(&ElementBuilder::new("x", ns::MUC_USER).open("destroy", ns::MUC_USER).close().build())
+}
+
+impl AccountMucSubView<'_> {
+    fn decline(&self, room: BareJid) -> (EntityKey, Stanza) {
+        let message = DeclineSubscription {}.to_message(self.jid(), &room);
+        (EntityKey::Room(room), message)
+    }
+
+    /// The readable part of a room's log, unless the account has no subscription there or that has ended.
+    fn current_log(&self, room: &BareJid) -> Option<RoomLogRange> {
+        let subscription = self.all.get(room.as_str())?;
+        if subscription.is_over { None } else { Some(subscription.log) }
+    }
+
+    /// Decides a new subscription that somebody else has asked for like an invitation from that person.
+    fn check_actor(&mut self, room: &BareJid, stanza: &Stanza) -> FilterStep {
+        let actor =
+            if self.current_log(room).is_none() { SubscriptionActor::from_stanza(stanza) } else { None };
+        let Some(SubscriptionActor { jid: actor }) = actor else { return FilterStep::Continue };
+        if self.hosts().injected_bugs.is_enabled(InjectedBugs::ACCEPT_ANY_SUBSCRIPTION) {
+            return FilterStep::Continue;
+        }
+        let x =
+            ElementBuilder::new("x", ns::MUC_USER).open("invite", ns::MUC_USER).attr("from", actor.bare());
+        let invitation = Stanza::message(MessageType::Normal).with_from(room).with_to(self.jid());
+        self.check_reach(&actor, &invitation.with(&x.close().build()))
+    }
+
+    /// Decides whether the words of the owner who has destroyed a room may reach the account.
+    fn check_end_actor(&mut self, stanza: &Stanza) -> FilterStep {
+        match SubscriptionActor::from_stanza(stanza) {
+            Some(SubscriptionActor { jid: actor }) => self.check_reach(&actor, &client_part(stanza)),
+            None => FilterStep::Continue,
+        }
+    }
+
+    /// Passes on the part of a room's message that is meant for the clients, if it has one.
+    fn show_change(&mut self, stanza: &Stanza) {
+        let notice = client_part(stanza);
+        if notice.children().next().is_some() {
+            self.receive_message(notice);
+        }
+    }
+
+    fn handle_notice(&mut self, notice: SubscriberMessage, room: BareJid, stanza: &Stanza) {
+        let name = room.as_str();
+        match (notice, self.current_log(&room)) {
+            (SubscriberMessage::RoomSubscription(new), _) => self.store_subscription(room, new, stanza),
+            (SubscriberMessage::RoomLogTailNotice(_), None) => {
+                let (room, message) = self.decline(room);
+                self.out.relay(room, message);
+            }
+            (_, None) => {}
+            (SubscriberMessage::RoomLogPosition(RoomLogPosition { after, id, by }), Some(log)) => {
+                let mut stanza = stanza.clone();
+                RoomLogPosition::remove_from(&mut stanza);
+                self.wake_for_missed(&room, &log, after.0);
+                self.advance_log_end(name, id.0);
+                let messages = vec![RoomMessage { id, after, at: self.now.unix, stanza: stanza.clone() }];
+                self.deliver_room(
+                    &room,
+                    Some(&SubscriptionPage { after: after.0, messages, end: id.0, is_live: true }),
+                );
+                if id.0 > log.last {
+                    self.emit_passed(&log, &by, &stanza);
+                }
+            }
+            // The phones are woken first. The room polls again.
+            (SubscriberMessage::RoomLogTailNotice(RoomLogTailNotice { id }), Some(log))
+                if id.0 > log.last =>
+            {
+                self.wake_for_missed(&room, &log, id.0);
+                self.advance_log_end(name, id.0);
+                self.deliver_room(&room, None);
+            }
+            (SubscriberMessage::RoomLogTailNotice(RoomLogTailNotice { id }), Some(_)) => {
+                self.save(name);
+                let ack = RoomLogTailAck { id }.to_message(self.jid(), &room);
+                self.out.relay(EntityKey::Room(room), ack);
+            }
+            (SubscriberMessage::TransientEventMarker(TransientEventMarker {}), Some(_)) => {
+                self.forward_transient_event(name, stanza)
+            }
+            (SubscriberMessage::RoomSubscriptionEnd(RoomSubscriptionEnd { last }), Some(_)) => {
+                if let Some(subscription) = self.all.get_mut(name) {
+                    subscription.is_over = true;
+                    subscription.log.last = last.map_or(subscription.log.position, |last| last.0);
+                }
+                self.record_change(name);
+                self.deliver_room(&room, None);
+                self.save(name);
+                self.show_change(stanza);
+            }
+        }
+    }
+
+    /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
+    fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
+        let old = self.all.get(room.as_str()).cloned();
+        let is_full = old.is_none() && self.all.len() >= SUBSCRIPTIONS_MAX;
+        if is_full {
+            self.notify_limit(&format!(
+                "An account can subscribe to at most {SUBSCRIPTIONS_MAX} rooms, so the subscription to {room} was \
+                 cancelled. Unsubscribe from another room first."
+            ));
+        }
+        if is_full || !self.status().exists {
+            let (room, message) = self.decline(room);
+            self.out.relay(room, message);
+            return;
+        }
+        if let Some(old) = old {
+            self.continue_subscription(old, &mut new);
+        }
+        self.all.insert(room.as_str().into(), new);
+        self.record_change(room.as_str());
+        self.save(room.as_str());
+        self.is_due = true;
+        self.show_change(stanza);
+    }
+
+    /// Carries over the undelivered messages of `old`, but not those that the room got after `old` had ended.
+    fn continue_subscription(&mut self, old: RoomSubscription, new: &mut RoomSubscription) {
+        let gap = SubscriptionGap { after: old.log.last, last: new.log.start };
+        new.log.start = old.log.start;
+        new.log.position = old.log.position;
+        new.gaps = old.gaps;
+        if !old.is_over || gap.last <= gap.after {
+            return;
+        }
+        new.gaps.push(gap);
+        if self.hosts().level >= FormatLevel::V4 && new.gaps.len() <= GAPS_MAX {
+            return;
+        }
+        let oldest = new.gaps.remove(0);
+        if new.log.position < oldest.after {
+            self.notify_limit(&format!(
+                "Messages of an earlier subscription to {} were not delivered. Look for them in the room's history.",
+                new.room
+            ));
+        }
+        new.log.start = oldest.last;
+        new.log.position = new.log.position.max(oldest.last);
+    }
+
+    fn record_change(&mut self, room: &str) {
+        self.mark_unsaved(room);
+        self.emit(AccountFact::Subscription(room));
+    }
+
+    pub(super) fn mark_unsaved(&mut self, room: &str) {
+        if !self.unsaved.contains(room) {
+            self.unsaved.insert(room.into());
+        }
+    }
+
+    /// Records that the room's log reaches `last`. The room polls until that is stored.
+    fn advance_log_end(&mut self, room: &str, last: u64) {
+        if let Some(subscription) = self.all.get_mut(room).filter(|subscription| subscription.log.last < last)
+        {
+            subscription.log.last = last;
+            self.record_change(room);
+        }
+    }
+
+    /// Sets the timer that stores the positions and retries failed work.
+    pub(super) fn set_timer(&mut self) {
+        if !std::mem::replace(&mut self.is_timer_set, true) {
+            self.out.set_timer(SAVE_DELAY, 0);
+        }
+    }
+
+    fn save_all(&mut self) {
+        for room in self.unsaved.clone().iter() {
+            self.save(room);
+        }
+    }
+
+    /// Stores a subscription that has changed. Deletes one that is over and has nothing more to deliver.
+    fn save(&mut self, room: &str) {
+        if !self.unsaved.remove(room) {
+            return;
+        }
+        let Some(subscription) = self.all.get(room) else { return };
+        let name = format!("{SUBSCRIPTION_PREFIX}{room}");
+        let record = stored::encode(subscription);
+        let cursor = RoomCursors::cursor_name(room);
+        if !subscription.is_over || subscription.log.position < subscription.log.last {
+            self.out.put(STATE, name, record);
+            return;
+        }
+        self.all.remove(room);
+        self.out.delete(STATE, name);
+        for client in 0..self.clients().len() {
+            self.update_client(client, |_, cursors| {
+                let Some(cursors) = cursors.as_mut() else { return false };
+                cursors.end(&cursor);
+                true
+            });
+        }
+    }
+
+    /// Notifies the listeners of a message, so that it wakes phones.
+    fn emit_passed(&mut self, log: &RoomLogRange, by: &BareJid, message: &Stanza) {
+        let is_wanted =
+            by != self.jid() && MucSubNode::Messages.is_in(log.nodes) && !self.is_from_blocked(message);
+        if is_wanted && self.status().check_active().is_ok() {
+            self.emit(AccountFact::DeliveredTransient(message));
+        }
+    }
+
+    /// Wakes phones for the messages up to `last` whose notices were lost.
+    fn wake_for_missed(&mut self, room: &BareJid, log: &RoomLogRange, last: u64) {
+        if last <= log.last || self.all_listeners().wakeable().is_empty() {
+            return;
+        }
+        let queries = entries_query(room, log.last, &RoomLogRange { last, ..*log }, true, MISSED_MAX);
+        let room = room.clone();
+        let log = *log;
+        self.query(queries, move |account, query_result| {
+            let [QueryResult::Log(query_result)] = &query_result[..] else { return };
+            for (room_message, by) in
+                query_result.iter().rev().filter_map(|row| RoomMessage::from_row(row, &room, &log.ids))
+            {
+                account.emit_passed(&log, &by, &room_message.stanza.with_to(account.jid()));
+            }
+        });
+    }
+
+    /// Hands an event that is not stored to the connected clients outside the room.
+    fn forward_transient_event(&mut self, room: &str, event: &Stanza) {
+        let mut event = event.clone();
+        TransientEventMarker::remove_from(&mut event);
+        for index in 0..self.clients().len() {
+            let can_receive = self.clients().get(index).is_some_and(|client| {
+                client.accepts_messages()
+                    && client.has_capacity(&self.hosts().limits)
+                    && client.occupant_jid(room).is_none()
+            });
+            if can_receive && !self.is_from_blocked(&event) {
+                self.deliver(index, &event);
+            }
+        }
+    }
+
+    /// Moves a client's cursor when it gets its own presence in a room, because its occupant session has begun or is
+    /// about to end.
+    fn sync_with_session(&mut self, presence: &Stanza) {
+        let room = presence.from().filter(|from| self.all.contains_key(from.bare())).map(Jid::to_bare);
+        let Some(room) = room else { return };
+        if !codes(presence).contains(&110) {
+            return;
+        }
+        let client = self
+            .clients()
+            .iter()
+            .position(|resource| presence.to().and_then(Jid::resource) == Some(resource.name()));
+        if let Some(client) = client {
+            self.cursor(client, room.as_str(), presence.presence_type() == PresenceType::Available);
+            self.is_due = true;
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The event for a room's message that an occupant misses, because the stream has no connection. The room counts such
+//! a client as present, so the account makes the event.
+
+use super::account::AccountWebhooksView;
+use crate::user::Resource;
+use serde_json::json;
+use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_xmpp::{Jid, MessageType, Stanza, ns};
+
+impl AccountWebhooksView<'_> {
+    /// A room's message was passed to the stream in its address.
+    pub(super) fn emit_missed_in_room(&mut self, message: &Stanza) {
+        let is_from_room = message.kind() == stentor_xmpp::StanzaKind::Message
+            && message.message_type() == MessageType::Groupchat;
+        if !is_from_room {
+            return;
+        }
+        let Some(room) = message.from().map(Jid::bare) else { return };
+        let mut occupants = self.clients().iter().filter(|resource| resource.occupant_jid(room).is_some());
+        // Each client in the room gets the message. Only that of the first one has an event.
+        let is_first = |client: &Resource| message.to().and_then(Jid::resource) == Some(client.name());
+        if occupants.clone().all(|client| client.session.is_none()) && occupants.next().is_some_and(is_first)
+        {
+            self.emit_room_offline_event(message);
+        }
+    }
+
+    /// A room's message is for a client that no longer exists, as after a crash. The room has counted it as present.
+    pub(crate) fn emit_for_lost_client(&mut self, message: &Stanza, room: &str) {
+        if self.clients().iter().all(|resource| resource.occupant_jid(room).is_none()) {
+            self.emit_room_offline_event(&stentor_entity_core::protocol::occupant_session::without_signals(
+                message,
+            ));
+        }
+    }
+
+    /// The resource at `index` is losing its connection. Its client may not have what it has not acknowledged.
+    pub(crate) fn emit_unacked_in_rooms(&mut self, index: usize) {
+        let Some(resource) = self.clients().get(index) else {
+            return;
+        };
+        let is_alone = |room: &str| {
+            let mut others = self.clients().iter().filter(|client| client.jid != resource.jid);
+            !others.any(|client| client.session.is_some() && client.occupant_jid(room).is_some())
+        };
+        let queue = resource.management.iter().flat_map(|management| management.queue.iter());
+        let messages = queue.filter(|pending| pending.bytes.starts_with(b"<message"));
+        let messages = messages.filter_map(|pending| Stanza::from_bytes(&pending.bytes)).filter(|message| {
+            message.message_type() == MessageType::Groupchat
+                && message.from().is_some_and(|from| is_alone(from.bare()))
+        });
+        for message in messages.collect::<Vec<_>>() {
+            self.emit_room_offline_event(&message);
+        }
+    }
+
+    /// A stream may lose its connection twice before it acknowledges a message. So the event's id comes from the
+    /// message.
+    pub(super) fn emit_room_offline_event(&mut self, message: &Stanza) {
+        let Some(from) = message.from() else { return };
+        let room = from.bare();
+        if self.notification_kind(message).is_none() {
+            return;
+        }
+        let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
+        let by_room = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(room));
+        let id = by_room.as_ref().and_then(|id| id.attribute("id"));
+        let more = json!({ "room": room, "author": null, "absent": [self.jid().as_str()] });
+        let event_draft =
+            EventDraft::new(WebhookEventKind::RoomMessageOffline, message_data(message, id, more));
+        let event_draft = EventDraft { identity: id.map(|id| format!("{room} {id}")), ..event_draft };
+        self.emit_event(event_draft.with_text(EventText::Message(message)));
+    }
+}

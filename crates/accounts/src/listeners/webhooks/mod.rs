@@ -1,0 +1,7 @@
+//! The events of accounts and rooms for [webhooks](stentor_entity_core::webhooks).
+
+mod account;
+mod lost_clients;
+mod missed_in_rooms;
+
+pub(crate) use account::AccountWebhooks;

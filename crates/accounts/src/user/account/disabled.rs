@@ -1,0 +1,83 @@
+//! Accounts that an operator or a login provider has disabled (RFC 6120 6.5.2). Their sessions and tokens end, and no
+//! login succeeds, with any mechanism. All data stays, and messages are kept as offline messages. A record stores this
+//! state, so it survives restarts and is part of backups.
+
+use super::access::AccessScope;
+use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
+use crate::user::{AccountFact, User};
+use stentor_engine::{Effects, Now, StoredRecord};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::account_model::status::AccountStatus;
+use stentor_entity_core::account_model::{DISABLED, DisabledBy, DisabledRecord, ExternalIdentity};
+use stentor_entity_core::protocol::accounts::AccountState;
+use stentor_entity_core::state::stored;
+use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
+
+impl User {
+    pub(crate) fn status(&self) -> AccountStatus {
+        AccountStatus {
+            exists: self.account.is_some(),
+            is_disabled: self.disabled.is_some(),
+            is_closed: self.is_closed,
+        }
+    }
+}
+
+/// Disables the account, for an operator or a provider.
+pub(super) fn disable_by(
+    user: &mut User,
+    now: Now,
+    by: Option<DisabledBy>,
+    reason: Option<&str>,
+    records: &[StoredRecord],
+    effects: &mut Effects,
+) {
+    let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
+    let disabled = DisabledRecord::new(since, reason, by);
+    effects.put(STATE, DISABLED, stored::encode(&disabled));
+    let was_enabled = user.disabled.is_none();
+    user.disabled = Some(Box::new(disabled));
+    if was_enabled {
+        user.emit(now, AccountFact::StatusChanged { is_disabled: true }, effects);
+    }
+    let text =
+        reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
+    let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
+    user.end_access(now, AccessScope::Account { except: None, installations: records }, &error, effects);
+}
+
+/// An operator enables the account again. If its name has passed to another person, that person gets it.
+pub(super) fn enable(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
+    if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson)) {
+        ExternalIdentity::default().put(effects);
+    }
+    clear_disabled(user, request.now, effects);
+    Ok(HandlerResponse::Empty)
+}
+
+/// A moderator enables the account again. Only an administrator may overrule a login provider.
+pub(super) fn enable_unless_suspended(
+    user: &mut User,
+    request: &IqRequest<'_>,
+    effects: &mut Effects,
+) -> HandlerResult {
+    if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_some()) {
+        let text = "the login provider has disabled this account; enabling it needs the role administer";
+        return Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text));
+    }
+    enable(user, request, effects)
+}
+
+pub(super) fn clear_disabled(user: &mut User, now: Now, effects: &mut Effects) {
+    if user.disabled.take().is_some() {
+        effects.delete(STATE, DISABLED);
+        user.emit(now, AccountFact::StatusChanged { is_disabled: false }, effects);
+    }
+}
+
+/// The response that says whether the account is disabled.
+pub(crate) fn state(user: &User) -> AccountState {
+    let (disabled, reason) =
+        user.disabled.as_ref().map(|record| (record.since, record.reason.clone())).unzip();
+    AccountState { disabled, reason: reason.flatten() }
+}

@@ -1,0 +1,55 @@
+//! The records by which an account detects duplicates outlive it for some minutes. A sender that crashes retransmits
+//! messages that the removed account has already received, and these must not reach the next account of that name.
+//! Nor may they be refused, since their sender would get a false error or a second one. So a guest keeps the records
+//! too, although its name is never used again.
+//!
+//! The records name the senders, so they expire. Only the time for which the entity runs counts: while a server is
+//! down, its senders cannot retransmit either. A new account keeps the records as its own.
+
+use crate::user::User;
+use crate::user::timer::UserTimer;
+use stentor_engine::{Effects, StoreWrite};
+use stentor_entity_core::account_model::SUSPENDED;
+
+/// Milliseconds for which the records are kept. A sender retransmits as soon as it is loaded after a takeover or a
+/// start, which takes seconds.
+const RETENTION: u64 = 5 * 60_000;
+/// The name of the record that makes the next process or member load the entity, so that the records still expire.
+const EXPIRY_RECORD: &str = "senders";
+
+impl User {
+    /// Erases everything in the store but the outbox and the records of senders.
+    pub(crate) fn erase_stored(&mut self, effects: &mut Effects) {
+        effects.write(StoreWrite::Erase);
+        self.receipts = None;
+        self.delivery.rewrite_with_history(effects);
+        if self.delivery.has_history() {
+            effects.put(SUSPENDED, EXPIRY_RECORD, "{}");
+        }
+        self.schedule_history_expiry(effects);
+    }
+
+    /// Starts the retention time anew, if there are records of senders and no account.
+    pub(crate) fn schedule_history_expiry(&mut self, effects: &mut Effects) {
+        if self.is_removed() && self.delivery.has_history() {
+            self.history_timers = self.history_timers.saturating_add(1);
+            UserTimer::SenderHistory.set(RETENTION, effects);
+        }
+    }
+
+    /// Deletes the records when the last timer fires, unless the name has an account again.
+    pub(crate) fn on_history_timer(&mut self, effects: &mut Effects) {
+        self.history_timers = self.history_timers.saturating_sub(1);
+        if self.history_timers == 0 && self.is_removed() {
+            self.cancel_history_expiry(effects);
+            self.delivery.delete_history(effects);
+        }
+    }
+
+    /// Stops loading the entity for the sake of the records.
+    pub(super) fn cancel_history_expiry(&self, effects: &mut Effects) {
+        if self.delivery.has_history() {
+            effects.delete(SUSPENDED, EXPIRY_RECORD);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The part of accounts and hosts in the [admin tasks](stentor_entity_core::admin_tasks) of operators.
+
+mod announcements;
+mod purge;
+
+pub(super) use announcements::welcome;
+
+use super::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
+use super::{User, account};
+use serde::Serialize;
+use stentor_engine::Effects;
+use stentor_entity_core::admin_tasks::{self, AdminCommand};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
+
+/// Handles an admin command. Commands run one at a time, since most read records before they change them.
+pub(crate) fn handle_request(_: &mut User, _: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
+    exclusive(execute)
+}
+
+fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
+    let is_host = user.jid.local().is_none();
+    match (AdminCommand::from_stanza(request.stanza).ok_or(StanzaCondition::FeatureNotImplemented)?, is_host)
+    {
+        (AdminCommand::Announce(announcement), false) => announcements::receive(user, announcement),
+        (AdminCommand::Purge(admin_command), false) => purge::remove(admin_command),
+        (AdminCommand::Withhold { since, is_dry }, false) => {
+            json_response(&user.drop_outgoing(request.now, since, is_dry, effects))
+        }
+        (AdminCommand::Invitations { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
+        (AdminCommand::Revoke(ids), false) => {
+            json_response(&user.revoke_preauth_tokens(request.now, &ids, effects))
+        }
+        (AdminCommand::Invitations { contact, after, limit }, true) => {
+            account::list_invitations(request.now.unix, contact, after, limit)
+        }
+        (AdminCommand::Revoke(ids), true) => account::revoke_invitations(ids),
+        _ => Err(StanzaCondition::NotAllowed.into()),
+    }
+}
+
+/// A response with this value as JSON.
+pub(super) fn json_response(value: &impl Serialize) -> HandlerResult {
+    Ok(HandlerResponse::Payload(admin_tasks::response_payload(value)))
+}
+
+/// Parses an address in an admin command.
+fn parse_address(text: &str) -> Result<BareJid, StanzaError> {
+    BareJid::parse(text).map_err(|_| StanzaCondition::JidMalformed.into())
+}

@@ -1,0 +1,126 @@
+//! The facts that an account reports to its listeners. A client is identified by its index among
+//! [`AccountView::clients`](super::AccountView::clients).
+
+use super::iq::IqRequest;
+use stentor_engine::{ForwardOutcome, LogId};
+use stentor_entity_core::admin_tasks::reports::UserReport;
+use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::webhooks::EventDraft;
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Jid, Stanza};
+
+/// Something that has happened to an account.
+#[derive(Clone, Copy)]
+pub(crate) enum AccountFact<'a> {
+    /// The account is new. An imported one is not.
+    Created,
+    /// The account was disabled, or enabled.
+    StatusChanged { is_disabled: bool },
+    /// The account's records are erased, and the listeners' state is about to be. An account of an early version does
+    /// not know the services at which it has rights.
+    Removing { knows_services: bool },
+    /// The account was removed, and has notified everybody.
+    Removed,
+    /// The clients with such names have lost their access.
+    ClientsRemoved(&'a dyn Fn(&str) -> bool),
+    /// The client with this name has bound, resumed or acknowledged something.
+    ClientAwake(&'a str),
+    /// A client's connection is ending. With `is_closed`, the client has closed its stream.
+    ClientDetached { client: usize, is_closed: bool },
+    /// The stream of the sleeping client with this name will end soon, unless it is resumed.
+    ClientExpiring(&'a str),
+    /// The client with this name has ended its stream, or was told to.
+    ClientEnded(&'a str),
+    /// The clients that have survived a crash are known, and rooms are about to learn that the others are gone. It can
+    /// be emitted more than once.
+    SurvivorsKnown,
+    /// A client has left a room, or was removed from it.
+    OccupantSessionEnded,
+    /// A client's nickname in a room has changed.
+    OccupantRenamed,
+    /// Contacts were sent a client's first presence, or its last.
+    PresenceBroadcast(&'a Stanza),
+    /// This client is available, and its presence was handled.
+    PresenceSent(usize),
+    /// No client is available any more.
+    Unavailable,
+    /// All contacts are about to be asked for their presence.
+    ProbingContacts,
+    /// Clients are about to get presence of somebody else.
+    PresenceReceived(&'a Stanza),
+    /// This domain can be reached again. Its presence may have been lost.
+    DomainReachable(&'a str),
+    /// The roster's item of this contact is about to change.
+    RosterChanging(&'a BareJid),
+    /// Clients are about to get this roster push.
+    RosterChanged(&'a Element),
+    /// The account sees the presence of this contact from now on.
+    Subscribed(&'a BareJid),
+    /// This contact has got the account's approval, and sees its presence.
+    Approved(&'a BareJid),
+    /// The addresses in this request were blocked.
+    Blocked(&'a IqRequest<'a>),
+    /// The account has sent a message to somebody else. `id` is its entry, if it is stored.
+    Sent { message: &'a Stanza, id: Option<LogId>, is_archived: bool },
+    /// A client's stanza was refused, and has not left the account.
+    SendRefused(&'a Stanza),
+    /// A script has dropped a stanza without an error. `peer` has sent it, or with `is_sent` was to get it.
+    Dropped { stanza: &'a Stanza, peer: &'a Jid, is_sent: bool, script: &'a str },
+    /// A deletion from the archive is about to queue for the account's lock.
+    Deleting,
+    /// The person has deleted this entry from the archive.
+    Deleted(&'a LogEntry),
+    /// The person has deleted all messages of the chat with this address.
+    ChatDeleted(&'a Jid),
+    /// The message of this entry must not reach a client any more. The person or an operator has deleted it.
+    Erased(LogId),
+    /// An operator, a ban or the retention has removed entries from the log. Their chats are not known.
+    Pruned,
+    /// The inbox has stored a message, and has delivered it where possible.
+    Stored(LogId, &'a LogEntry),
+    /// A stanza was handed to clients, and is not stored.
+    DeliveredTransient(&'a Stanza),
+    /// No client has got this message in time. It has this entry, if it is archived.
+    Missed(&'a Stanza, Option<LogId>),
+    /// A message of this room is for a client that no longer exists.
+    Undeliverable { message: &'a Stanza, room: &'a str },
+    /// A received stanza was decided. With `is_logged`, that has added to the log.
+    Decided { stanza: &'a Stanza, outcome: &'a ForwardOutcome, is_logged: bool },
+    /// A result or an error for the account itself: from one of its clients, or from anybody else.
+    IqResponse(Option<usize>, &'a Stanza),
+    /// One of the account's nodes has stored an item.
+    ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
+    /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
+    Subscription(&'a str),
+    /// A listener needs the number of unread messages. [`Self::Unread`] follows with this text, unless the store fails.
+    UnreadRequested(&'a str),
+    /// The response to `UnreadRequested`. It has no count if the account has no list of chats.
+    Unread { ticket: &'a str, count: Option<u64> },
+    /// The list of chats has fewer unread messages than before.
+    UnreadDecreased,
+    /// The user has reported an address.
+    Reported(&'a UserReport),
+    /// A listener has created an event for a change.
+    EventEmitted(&'a EventDraft<'a>),
+    /// A second run of an import replaces all nodes, the private storage and the vCard. They have these records.
+    NodesReplaced(&'a [(String, String)]),
+    /// A batch of an import has no further records.
+    ImportBatchEnd,
+    /// An event was handled. With `is_reattaching`, sessions of the previous user may still attach.
+    EventEnd { is_reattaching: bool },
+    /// The account is about to be unloaded, or to move to another member.
+    Retiring,
+}
+
+/// The stages at which listeners filter a received stanza, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FilterStage {
+    /// The sender may be blocked.
+    First,
+    /// The guards have passed it. The account may not exist.
+    Guarded,
+    /// A message has passed the rules about senders. The domain may be closed.
+    Admitted,
+    /// It is about to be delivered.
+    Last,
+}

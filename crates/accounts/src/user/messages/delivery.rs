@@ -1,0 +1,440 @@
+//! How stored messages reach the resources: live, or from the log.
+//!
+//! Each resource remembers the last log entry that it has handled (`log_position`). It gets every later entry, even if
+//! other resources have it. It gets an earlier entry only if no client has it. The earlier entry arrived before the
+//! resource accepted messages, or was returned by a resource that ended. So every resource gets all messages that
+//! arrive while it is online, however slowly it reads. A stream that does not acknowledge a message does not keep it
+//! from other clients ([`super::stranded`]).
+//!
+//! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
+//! lost before their sessions have it, they get it from the next user.
+
+use super::inbox::{DELIVERED_MAX, is_device_only};
+use crate::user::feature::StanzaDirection;
+use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
+use crate::user::timer::UserTimer;
+use crate::user::{AccountFact, User, UserContinuation};
+use bytes::Bytes;
+use core::ops::RangeBounds;
+use stentor_engine::{Effects, LogId, LogRow, Now, StoreQuery, ToSession};
+use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::stanza::xep_0203_delay;
+use stentor_entity_core::stanza::xep_0359_stanza_ids::{add_stanza_id, strip_own};
+use stentor_xmpp::{Stanza, StreamCondition, StreamError};
+
+/// The number of entries that a resource reads at once while it catches up.
+const PAGE_SIZE: u32 = 50;
+/// Milliseconds between a client's first stanza and its first presence. After that, it gets messages to its full
+/// address even without presence.
+const INITIAL_PRESENCE_TIMEOUT: u64 = 3_000;
+/// Milliseconds between binding and the first message, for a client that sends nothing. In this time it can enable
+/// stream management, without which a message is lost if the connection breaks.
+const FIRST_STANZA_TIMEOUT: u64 = 3_000;
+
+impl Resource {
+    /// The client has sent nothing since it was bound. Stored messages wait a moment for it.
+    pub(crate) fn begin_silent(&mut self, effects: &mut Effects) {
+        self.delivery_mode = DeliveryMode::Silent;
+        self.is_silent = true;
+        UserTimer::Silence(self.attachment).set(FIRST_STANZA_TIMEOUT, effects);
+    }
+}
+
+impl User {
+    /// Appends a message to the log, and sends it to the resources that get live messages. Others may get copies.
+    pub(crate) fn store_and_deliver(&mut self, now: Now, mut entry: LogEntry, effects: &mut Effects) {
+        let direction = StanzaDirection::from_entry(&entry.direction);
+        let decision = self.message_handling(direction, &entry.stanza);
+        entry.is_archived = decision.is_archived;
+        self.link_duplicate(&mut entry);
+        let is_absent = self.decide_absence(&mut entry);
+        let id = self.append_incoming(&entry, effects);
+        self.record_muc_private(&entry, id);
+        let stamped = self.entry_with_stanza_id(id, &entry);
+        let bytes = stamped.to_bytes();
+        let recipients: Vec<usize> =
+            (0..self.resources.len()).filter(|index| self.is_for(id, *index)).collect();
+        // This comes first, so that the entry stays in the log for slow clients after one client has it.
+        for index in &recipients {
+            // A slow client reads from the log again, so that live messages never overtake older ones.
+            if let Some(resource) = self.resources.get_mut(*index)
+                && resource.delivery_mode == DeliveryMode::Live
+                && resource.is_behind(&self.hosts.limits)
+            {
+                resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            }
+        }
+        for index in recipients {
+            if self.resources.get(index).is_some_and(|resource| resource.delivery_mode == DeliveryMode::Live)
+            {
+                self.deliver_entry(index, id, bytes.clone(), effects);
+            }
+        }
+        if decision.is_copied && !is_device_only(&entry) {
+            self.send_entry_carbons(direction, id, &stamped, effects);
+        }
+        self.settle_one(id);
+        self.emit(now, AccountFact::Stored(id, &entry), effects);
+        if is_absent {
+            let archived = entry.is_archived.then_some(id);
+            self.emit(now, AccountFact::Missed(&entry.stanza, archived), effects);
+        }
+    }
+
+    /// True if an inbox entry is for this resource.
+    pub(super) fn is_for(&self, id: LogId, index: usize) -> bool {
+        let (Some(waiting), Some(resource)) = (self.inbox.waiting.get(&id), self.resources.get(index)) else {
+            return false;
+        };
+        match waiting.addressed_resource.as_deref() {
+            Some(name) if name == resource.name() => true,
+            Some(_) if waiting.is_device_only => false,
+            Some(name) if !waiting.is_shared && self.resources.iter().any(|other| other.name() == name) => {
+                false
+            }
+            _ => resource.accepts_messages() || (waiting.is_error && resource.accepts_errors),
+        }
+    }
+
+    /// True if the resource has to get this inbox entry.
+    fn is_due(&self, id: LogId, index: usize) -> bool {
+        let (Some(waiting), Some(resource)) = (self.inbox.waiting.get(&id), self.resources.get(index)) else {
+            return false;
+        };
+        // A message to another resource is for one client, and not for each later one.
+        let is_its_own = waiting.addressed_resource.as_deref().is_none_or(|name| name == resource.name());
+        let is_shared = waiting.is_shared && resource.session.is_some();
+        // An offer outlasts a lost connection. Otherwise newer entries would be queued for the stream first.
+        let is_offered = (is_shared || resource.offered.contains(&id)) && !waiting.is_delivered;
+        (waiting.is_free() || is_offered || (is_its_own && id > resource.log_position))
+            && self.is_for(id, index)
+    }
+
+    /// The oldest entry that the resource still has to get, or of which it needs a copy.
+    fn next_for(&self, index: usize) -> Option<LogId> {
+        let due = self.inbox.waiting.keys().copied().find(|id| self.is_due(*id, index));
+        let missed = self.resources.get(index).and_then(|resource| resource.missed.as_deref());
+        due.into_iter().chain(missed.map(|missed| missed.from)).min()
+    }
+
+    /// A message as a client gets it, with the id that it has in the archive and in later deliveries. If the account
+    /// has an archive, only archived messages have an id.
+    pub(crate) fn with_stanza_id(&self, id: LogId, stanza: &Stanza, is_archived: bool) -> Stanza {
+        let mut stanza = stanza.clone();
+        strip_own(&mut stanza, &self.jid);
+        if is_archived || !self.has_archive() && !stanza.is_error() {
+            add_stanza_id(&mut stanza, &self.jid, &self.ids.encode(id));
+        }
+        stanza
+    }
+
+    /// The message of a log entry as a client gets it, with its stanza id.
+    pub(super) fn entry_with_stanza_id(&self, id: LogId, entry: &LogEntry) -> Stanza {
+        if entry.is_archived
+            && let Some(alias) = entry.alias.as_deref()
+        {
+            let mut stanza = entry.stanza.clone();
+            add_stanza_id(&mut stanza, &self.jid, alias);
+            return stanza;
+        }
+        self.with_stanza_id(
+            entry.duplicate_of.unwrap_or(id),
+            &entry.stanza,
+            entry.is_archived || entry.duplicate_of.is_some(),
+        )
+    }
+
+    /// Sends an entry to a resource, which keeps it until it is acknowledged. The entry is not settled here, since
+    /// other resources may still need it.
+    pub(super) fn deliver_entry(&mut self, index: usize, id: LogId, bytes: Bytes, effects: &mut Effects) {
+        let oldest = self.oldest_in_log();
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        resource.log_position = id.max(resource.log_position);
+        resource.end_offer(id);
+        let is_unmanaged = resource.deliver_entry(bytes, StanzaSource::Log(id), oldest, effects);
+        if is_unmanaged {
+            self.record_received(index, id);
+        } else {
+            self.hold_entry(id);
+        }
+    }
+
+    /// Records an entry that a session hands over as delivered. A stream that was resumed, or waits for that, also
+    /// names the entries of other clients. A silent client has only got messages to its full address, and carbon
+    /// copies if it asked for them in its login (XEP-0386).
+    pub(crate) fn restore_received(&mut self, index: usize, id: LogId) {
+        let addressed = self.inbox.waiting.get(&id).and_then(|waiting| waiting.addressed_resource.as_deref());
+        let may_be_unread =
+            |resource: &Resource| addressed == Some(resource.name()) || resource.wants_carbons();
+        if self.resources.get(index).is_some_and(may_be_unread) {
+            self.record_received(index, id);
+        } else {
+            self.mark_delivered(id);
+        }
+    }
+
+    /// Records that a resource got an entry, and that no acknowledgement of it is outstanding. If the client is silent,
+    /// its connection may be dead. Then the entry is kept until the client shows that it reads.
+    fn record_received(&mut self, index: usize, id: LogId) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        // A client that only listens must not fill its inbox.
+        let is_unconfirmed =
+            resource.is_silent && resource.unread.len() < self.hosts.limits.offline_messages_max / 2;
+        match self.inbox.waiting.get_mut(&id) {
+            Some(waiting) if is_unconfirmed && !waiting.is_delivered => {
+                waiting.hold();
+                resource.unread.push(id);
+            }
+            _ => self.mark_delivered(id),
+        }
+    }
+
+    /// No entry that a client has or may get is before this one. All earlier ones were removed from the log.
+    fn oldest_in_log(&self) -> LogId {
+        let waiting = self.inbox.waiting.first_key_value().map(|(id, _)| *id);
+        let settled = self.settled.iter().map(|settled| settled.id).min();
+        waiting.into_iter().chain(settled).min().unwrap_or(self.delivery.tail())
+    }
+
+    /// Entries that clients have and that may still be in the log.
+    pub(crate) fn delivered_in_log(&self) -> Vec<LogId> {
+        let settled = self.settled.iter().map(|settled| settled.id);
+        let mut delivered: Vec<LogId> = settled.chain(self.inbox.delivered()).collect();
+        delivered.sort_unstable();
+        delivered
+    }
+
+    /// Records that a client has this entry. If it is an error, the message that caused it may be sent again.
+    pub(crate) fn mark_delivered(&mut self, id: LogId) {
+        if let Some(dedup_key) = self.inbox.mark_delivered(id) {
+            self.delivery.forget_dedup_key(dedup_key);
+        }
+    }
+
+    /// A client has acknowledged this entry. It is settled once no other client needs it.
+    pub(crate) fn on_entry_acknowledged(&mut self, id: LogId) {
+        self.release_entry(id);
+        self.mark_delivered(id);
+        self.settle_one(id);
+    }
+
+    fn settle_one(&mut self, id: LogId) {
+        self.settle_within(id..=id);
+    }
+
+    /// Settles the entries that a client has and no other needs.
+    pub(crate) fn settle_acknowledged(&mut self) {
+        self.settle_within(..);
+    }
+
+    fn settle_within(&mut self, range: impl RangeBounds<LogId>) {
+        if self.reattach.is_some() {
+            return;
+        }
+        let is_lagging = |resource: &&Resource| matches!(resource.delivery_mode, DeliveryMode::CatchingUp(_));
+        let lagging = self.resources.iter().filter(is_lagging);
+        let lagging = lagging.map(|resource| resource.log_position).min();
+        self.settled.extend(self.inbox.sweep(range, lagging));
+        let excess = self.inbox.excess();
+        if excess.is_empty() {
+            return;
+        }
+        for index in 0..self.resources.len() {
+            let is_missed = excess.iter().any(|id| self.is_due(*id, index));
+            if let Some(resource) = self.resources.get_mut(index) {
+                resource.is_overrun |=
+                    is_missed && matches!(resource.delivery_mode, DeliveryMode::CatchingUp(_));
+            }
+        }
+        self.settled.extend(self.inbox.remove_delivered(&excess));
+    }
+
+    /// Called after each event. Ends the streams that have a gap. A client cannot detect a gap on a stream that
+    /// continues, but reads the archive after a new login.
+    pub(crate) fn end_overrun(&mut self, now: Now, effects: &mut Effects) {
+        while let Some(index) = self.resources.iter().position(|resource| resource.is_overrun) {
+            // Without its session the resource counts as lost, so its client is reminded of its rooms.
+            if let Some(session) = self.resources.get_mut(index).and_then(|resource| resource.session.take())
+            {
+                let text = format!(
+                    "this client is more than {DELIVERED_MAX} messages behind your other clients; reconnect and \
+                     catch up from the archive"
+                );
+                let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
+                effects.send_to_session(session, ToSession::End(error));
+            }
+            self.end_resource(now, index, None, effects);
+        }
+    }
+
+    /// A resource no longer keeps this entry. If no client has it, it waits again.
+    pub(crate) fn release_entry(&mut self, id: LogId) {
+        if let Some(waiting) = self.inbox.waiting.get_mut(&id) {
+            waiting.holders = waiting.holders.saturating_sub(1);
+        }
+    }
+
+    /// Every resource reads the entries that wait for it, oldest first.
+    pub(crate) fn deliver_waiting(&mut self, effects: &mut Effects) {
+        for index in 0..self.resources.len() {
+            self.begin_catch_up(index, effects);
+        }
+    }
+
+    /// A resource reads the entries that wait for it, before it gets live messages.
+    pub(crate) fn begin_catch_up(&mut self, index: usize, effects: &mut Effects) {
+        if let Some(resource) = self.resources.get_mut(index)
+            && resource.delivery_mode == DeliveryMode::Live
+        {
+            resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            self.continue_catch_up(index, effects);
+        }
+    }
+
+    /// The client of a resource has sent something. From then on, it can get messages to its full address. If older
+    /// messages are stored, it waits for its first presence, which brings them.
+    pub(crate) fn on_client_activity(&mut self, index: usize, effects: &mut Effects) {
+        // On a managed stream, only an acknowledgement proves that the client reads.
+        if self.resources.get(index).is_some_and(|resource| resource.management.is_none()) {
+            self.confirm_read(index);
+        }
+        let are_stored = self
+            .inbox
+            .waiting
+            .values()
+            .any(|waiting| waiting.is_free() && waiting.addressed_resource.is_none());
+        let Some(resource) =
+            self.resources.get_mut(index).filter(|r| r.delivery_mode == DeliveryMode::Silent)
+        else {
+            return;
+        };
+        if are_stored {
+            resource.delivery_mode = DeliveryMode::AwaitingPresence;
+            UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
+        } else {
+            self.start_delivery(index, effects);
+        }
+    }
+
+    /// The client has shown that it reads what it was sent without stream management.
+    pub(crate) fn confirm_read(&mut self, index: usize) {
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        resource.is_silent = false;
+        let unread = std::mem::take(&mut resource.unread);
+        for id in unread.iter() {
+            self.on_entry_acknowledged(*id);
+        }
+    }
+
+    /// RFC 6121 8.5.3.1: a client that has still sent nothing gets the messages to its full address.
+    pub(crate) fn on_silence_timeout(&mut self, attachment: u64, effects: &mut Effects) {
+        let is_match = |resource: &Resource| {
+            resource.attachment == attachment && resource.delivery_mode == DeliveryMode::Silent
+        };
+        if let Some(index) = self.resources.iter().position(is_match) {
+            self.start_delivery(index, effects);
+        }
+    }
+
+    /// Starts delivery to a resource that has received nothing yet.
+    pub(crate) fn start_delivery(&mut self, index: usize, effects: &mut Effects) {
+        if let Some(resource) = self.resources.get_mut(index)
+            && matches!(resource.delivery_mode, DeliveryMode::Silent | DeliveryMode::AwaitingPresence)
+        {
+            resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            self.continue_catch_up(index, effects);
+        }
+    }
+
+    /// Queries the next page for a resource that catches up. If nothing is left, the resource gets live messages.
+    pub(crate) fn continue_catch_up(&mut self, index: usize, effects: &mut Effects) {
+        let is_reading = |resource: &Resource| resource.delivery_mode == DeliveryMode::CatchingUp(None);
+        if self.reattach.is_some() || !self.resources.get(index).is_some_and(is_reading) {
+            return;
+        }
+        let next = self.next_for(index);
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        match next {
+            None => {
+                resource.delivery_mode = DeliveryMode::Live;
+                resource.log_position = self.delivery.tail();
+                resource.offered = Default::default();
+                self.settle_acknowledged();
+            }
+            Some(id) if resource.session.is_some() && !resource.is_behind(&self.hosts.limits) => {
+                resource.delivery_mode = DeliveryMode::CatchingUp(Some(id));
+                if let Some(missed) = &mut resource.missed {
+                    missed.queried_until = missed.until;
+                }
+                let after = LogId(id.0.saturating_sub(1));
+                let page = UserContinuation::Page(resource.attachment);
+                self.queries.query(page, vec![StoreQuery::LogAfter { after, limit: PAGE_SIZE }], effects);
+            }
+            // Reading continues when the session has passed on more stanzas, when the client has acknowledged some,
+            // or when the stream is resumed.
+            Some(_) => {}
+        }
+    }
+
+    /// True if a page that begins at `first` could overtake older entries, and has to be read again.
+    ///
+    /// An older entry can become due during the query: the client sends its presence, or another stream ends or loses
+    /// its connection. And a stream without a connection would skip the entries that other streams share.
+    fn is_page_outdated(&self, first: LogId, index: usize) -> bool {
+        let is_disconnected = self.resources.get(index).is_some_and(|resource| resource.session.is_none());
+        is_disconnected || self.next_for(index).is_some_and(|next| next < first)
+    }
+
+    /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
+    pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
+        let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        let queried = match resource.delivery_mode {
+            DeliveryMode::CatchingUp(queried) => queried,
+            DeliveryMode::Silent | DeliveryMode::AwaitingPresence | DeliveryMode::Live => None,
+        };
+        let is_outdated = queried.is_some_and(|first| self.is_page_outdated(first, index));
+        let rows = if is_outdated { None } else { rows };
+        for row in rows.into_iter().flatten() {
+            if self.resources.get(index).is_none_or(|resource| resource.is_behind(&self.hosts.limits)) {
+                break;
+            }
+            if self.is_due(row.id, index) {
+                self.deliver_row(index, row, effects);
+            } else if self.has_missed(row.id, index) {
+                self.send_row_carbon(index, row, effects);
+            }
+            self.advance_missed(row.id, index);
+        }
+        if let Some(rows) = rows {
+            self.end_missed(index, rows.len() < PAGE_SIZE as usize, rows.last().map(|row| row.id));
+        }
+        self.settle_acknowledged();
+        if let (Some(queried), Some(rows)) = (queried, rows)
+            && rows.iter().all(|row| row.id != queried)
+        {
+            self.inbox.forget(queried);
+        }
+        if let Some(resource) = self.resources.get_mut(index)
+            && queried.is_some()
+        {
+            resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            self.continue_catch_up(index, effects);
+        }
+        self.finish_offline_delivery(index);
+    }
+
+    fn deliver_row(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
+        let Ok(entry) = LogEntry::parse(&row.value) else { return self.inbox.forget(row.id) };
+        if self.is_from_blocked(&entry.stanza) {
+            // XEP-0191 3.3: the sender was blocked after the message had arrived. The archive still has it.
+            if let Some(resource) = self.resources.get_mut(index) {
+                resource.log_position = row.id.max(resource.log_position);
+            }
+            return self.mark_delivered(row.id);
+        }
+        let mut stanza = self.entry_with_stanza_id(row.id, &entry);
+        xep_0203_delay::stamp_in_transit(&mut stanza, self.jid.domain(), entry.at);
+        self.deliver_entry(index, row.id, stanza.to_bytes(), effects);
+    }
+}

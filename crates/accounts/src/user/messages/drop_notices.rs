@@ -1,0 +1,124 @@
+//! Notices that tell a user that offline messages were dropped.
+//!
+//! A notice is an offline message itself, and is written together with the removal. So it is as safe as the messages
+//! that it replaces. At most one of each kind waits, and it does not count towards the quota.
+
+use crate::user::User;
+use stentor_engine::{Effects, LogId, Now};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
+use stentor_entity_core::delivery::id_timestamp;
+use stentor_entity_core::node_model::event;
+use stentor_entity_core::stanza::xep_0203_delay::timestamp;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{MessageType, Stanza, ns};
+
+/// The prefix of a notice's id. The name of its kind, a hyphen and the time follow.
+const ID_PREFIX: &str = "offline-dropped-";
+
+/// The kind of offline messages that were dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DroppedKind {
+    /// Read markers and receipts.
+    Markers,
+    /// Messages that stay in the archive.
+    Archived,
+    /// PubSub notifications for a device that has not come back.
+    Notifications,
+    /// Messages that the server, one of its rooms or one of its nodes has written itself.
+    Notices,
+}
+
+impl DroppedKind {
+    /// The kind that a stanza reports, if it is a notice.
+    pub(super) fn from_notice(stanza: &Stanza) -> Option<Self> {
+        let (name, _) = stanza.id()?.strip_prefix(ID_PREFIX)?.split_once('-')?;
+        if stanza.from()?.as_str() != stanza.to()?.domain() {
+            return None;
+        }
+        let kinds = [Self::Markers, Self::Archived, Self::Notifications, Self::Notices];
+        kinds.into_iter().find(|kind| kind.name() == name)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Markers => "markers",
+            Self::Archived => "archived",
+            Self::Notifications => "notifications",
+            Self::Notices => "notices",
+        }
+    }
+
+    /// The text for the user. `since` is the time of the first message that was dropped.
+    fn text(self, since: &str) -> String {
+        match self {
+            Self::Markers => format!(
+                "Your offline storage was full, so read markers and receipts since {since} were dropped."
+            ),
+            Self::Archived => format!(
+                "Your offline storage was full, so some messages since {since} were not delivered. Read them in your \
+                 message archive."
+            ),
+            Self::Notifications => format!(
+                "Your offline storage was full, so PubSub notifications since {since} were dropped for a device that \
+                 stayed offline. Fetch the items of its nodes to catch up."
+            ),
+            Self::Notices => format!(
+                "Your offline storage was full, so notices from the server, its rooms or its PubSub nodes since {since} \
+                 were dropped. Check your rooms, your subscriptions, and the pending requests for your nodes."
+            ),
+        }
+    }
+}
+
+impl User {
+    /// Drops these offline messages, which are in order. Tells the user and the operator.
+    pub(super) fn drop_offline(&mut self, now: Now, kind: DroppedKind, ids: &[LogId], effects: &mut Effects) {
+        let Some(first) = ids.first() else { return };
+        for id in ids {
+            self.mark_delivered(*id);
+        }
+        self.settle_acknowledged();
+        effects.limit_reached(format!(
+            "The offline storage is full (offline_messages_max, offline_bytes_max). Dropped: {} ({}).",
+            ids.len(),
+            kind.name()
+        ));
+        self.store_drop_notice(now, kind, id_timestamp(*first), effects);
+    }
+
+    /// A reliable message is refused for lack of room. If the server has written it, no person gets the error, so this
+    /// tells the user and the operator.
+    pub(crate) fn report_refused(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if !self.is_server_notice(stanza) {
+            return;
+        }
+        effects.limit_reached(format!("A notice for {} was dropped, because its inbox is full.", self.jid));
+        self.store_drop_notice(now, DroppedKind::Notices, now.unix, effects);
+    }
+
+    /// True if a host, a room or a node of this server has written the message. An ordinary notification does not count,
+    /// because its node reports the gap with the next one.
+    fn is_server_notice(&self, stanza: &Stanza) -> bool {
+        let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
+        if self.hosts.is_pubsub_service(from.domain()) {
+            let event = stanza.child("event", ns::PUBSUB_EVENT);
+            return event.is_none_or(|event| event::changes_subscription(&event));
+        }
+        self.hosts.is_room_service(from.domain()) || self.hosts.get(from.as_str()).is_some()
+    }
+
+    /// Stores a notice, unless one of this kind waits. `since` is the time of the first message that was dropped.
+    fn store_drop_notice(&mut self, now: Now, kind: DroppedKind, since: u64, effects: &mut Effects) {
+        if self.inbox.has_notice(kind) {
+            return;
+        }
+        let text = kind.text(&timestamp(since));
+        // Some apps hide headlines, so the notice is a chat message.
+        let mut notice =
+            Stanza::message(MessageType::Chat).with_from(self.jid.to_domain()).with_to(&self.jid);
+        notice.set_id(Some(&format!("{ID_PREFIX}{}-{}", kind.name(), now.unix)));
+        notice.push(&ElementBuilder::new("body", ns::CLIENT).text(&text).build());
+        self.append_incoming(&LogEntry::new(now, EntryDirection::In(TargetResources::Any), notice), effects);
+        self.deliver_waiting(effects);
+    }
+}

@@ -1,0 +1,411 @@
+//! Received messages that are not settled: the log entries with `way='in'`.
+
+use super::absence::AbsenceWatch;
+use super::drop_notices::DroppedKind;
+use super::overflow::is_marker;
+use super::rfc_6121_delivery::DeliveryDecision;
+use super::xep_0359_stanza_ids::MucPrivateMessage;
+use crate::user::User;
+use bytes::Bytes;
+use core::ops::RangeBounds;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use stentor_engine::{
+    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, LogId, Now,
+    StreamId,
+};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
+use stentor_entity_core::delivery::{DedupKey, SettledEntry};
+use stentor_entity_core::state::stored;
+use stentor_xmpp::{Stanza, StanzaKind};
+
+/// The maximum number of entries that one client has, and that stay in the log for the account's other clients. When
+/// there are more, the oldest are removed, and the streams of clients that would miss them end. Entries that are in
+/// flight to a client still arrive, unless the user is lost.
+pub(super) const DELIVERED_MAX: usize = 1_000;
+/// The key of the record of the entries that a client has, in the collection `state`.
+pub(crate) const DELIVERED_RECORD: &str = "taken";
+
+/// Received entries that are not settled, by position in the log.
+#[derive(Debug, Default)]
+pub(crate) struct Inbox {
+    pub(crate) waiting: BTreeMap<LogId, InboxEntry>,
+    /// The number of entries that a client has.
+    delivered: usize,
+    /// The number of delivered entries that the record lacks.
+    unrecorded: usize,
+    /// The number of notices of dropped messages that no client has.
+    notices: u32,
+    /// True if the record exists.
+    is_recorded: bool,
+    /// Bytes of the entries that no client has.
+    pub(super) bytes: usize,
+    /// The last private message from a room.
+    pub(super) last_muc_private: Option<Box<MucPrivateMessage>>,
+    /// The watch for messages that no client acknowledges.
+    pub(crate) absence: AbsenceWatch,
+}
+
+#[derive(Debug)]
+pub(crate) struct InboxEntry {
+    pub(super) bytes: usize,
+    /// The number of resources that were sent it, and may still acknowledge it.
+    pub(crate) holders: u32,
+    /// True if a client has the message. Then it only stays for others that still have to read or acknowledge it.
+    pub(super) is_delivered: bool,
+    /// The resource in its address. While that resource exists, no other gets the entry.
+    pub(crate) addressed_resource: Option<Box<str>>,
+    /// True if no other resource may get the entry, even if that one does not exist.
+    pub(super) is_device_only: bool,
+    /// True if the entry waited only for streams without a connection, and so is offered to other clients.
+    pub(super) is_shared: bool,
+    /// True if the entry is the error for a message that this user sent.
+    pub(crate) is_error: bool,
+    /// True if the entry stays in the log after it is settled.
+    pub(super) is_archived: bool,
+    /// True if the entry is only a read marker or a receipt.
+    pub(super) is_marker: bool,
+    /// Set if the entry is the server's notice that messages of this kind were dropped.
+    notice: Option<DroppedKind>,
+    /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
+    has_watch: bool,
+    /// For a message to oneself: the stream that brought it, and its number there.
+    stream_position: Option<(StreamId, u64)>,
+    /// For an error: the dedup key of the message that caused it.
+    original_key: Option<DedupKey>,
+}
+
+impl InboxEntry {
+    /// True if no client has the message, and none may still acknowledge it.
+    pub(super) fn is_free(&self) -> bool {
+        self.holders == 0 && !self.is_delivered
+    }
+
+    /// True if no client has the message, and a webhook may still get an event for that.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.has_watch && !self.is_delivered
+    }
+
+    /// Counts a resource that was sent the entry, and may still acknowledge it.
+    pub(crate) fn hold(&mut self) {
+        self.holders += 1;
+        self.is_shared = false;
+    }
+}
+
+/// True if only the device in its address may get the entry. No other client gets a copy either, since its
+/// acknowledgement would settle the entry.
+pub(super) fn is_device_only(entry: &LogEntry) -> bool {
+    matches!(entry.direction, EntryDirection::In(TargetResources::Device))
+}
+
+/// The record of entries that a client has. They are stored as runs of adjacent entries, each by its first and last
+/// id.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct StoredDeliveredRanges {
+    v: u8,
+    runs: Vec<(u64, u64)>,
+}
+
+impl Inbox {
+    /// Restores a log entry. `bytes` is its size.
+    pub(crate) fn recover(&mut self, id: LogId, entry: &LogEntry, bytes: usize) {
+        let targets = match entry.direction {
+            EntryDirection::In(targets) | EntryDirection::ToSelf(targets, _) => targets,
+            EntryDirection::Out(_) | EntryDirection::Groupchat(_) => return,
+        };
+        let addressed_resource = if targets == TargetResources::Any {
+            None
+        } else {
+            entry.stanza.to().and_then(|to| to.resource())
+        };
+        let addressed_resource = addressed_resource.map(Into::into);
+        let stream_position = entry.direction.stream_position();
+        let is_error = entry.stanza.is_error();
+        let is_archived = entry.is_archived;
+        let original_key = entry.original_key;
+        let notice = DroppedKind::from_notice(&entry.stanza);
+        let bytes = if notice.is_some() { 0 } else { bytes };
+        self.notices += u32::from(notice.is_some());
+        let inbox_entry = InboxEntry {
+            bytes,
+            holders: 0,
+            is_delivered: false,
+            addressed_resource,
+            is_device_only: targets == TargetResources::Device,
+            is_shared: false,
+            is_error,
+            is_archived,
+            is_marker: is_marker(&entry.stanza),
+            notice,
+            has_watch: entry.is_watched,
+            stream_position,
+            original_key,
+        };
+        self.waiting.insert(id, inbox_entry);
+        self.bytes += bytes;
+        self.absence.is_watching |= entry.is_watched;
+    }
+
+    /// Stops watching an entry whose event has been emitted.
+    pub(crate) fn end_watch(&mut self, id: LogId) {
+        if let Some(waiting) = self.waiting.get_mut(&id) {
+            waiting.has_watch = false;
+        }
+    }
+
+    /// Restores from the record which entries a client has. Returns the dedup keys of the messages whose errors are
+    /// among them.
+    pub(crate) fn recover_delivered(&mut self, value: &[u8]) -> Vec<DedupKey> {
+        let mut dedup_keys = Vec::new();
+        let record = stored::decode::<StoredDeliveredRanges>(value);
+        for (first, last) in record.into_iter().flat_map(|record| record.runs) {
+            // The start alone, since a range panics if it ends before it begins.
+            let ids: Vec<LogId> =
+                self.waiting.range(LogId(first)..).map(|(id, _)| *id).take_while(|id| id.0 <= last).collect();
+            dedup_keys.extend(ids.into_iter().filter_map(|id| self.mark_delivered(id)));
+        }
+        self.unrecorded = 0;
+        self.is_recorded = true;
+        dedup_keys
+    }
+
+    /// The number of entries that a client has and the record lacks. It is 1 if the record exists and should not.
+    pub(crate) fn unrecorded(&self) -> usize {
+        if self.delivered == 0 { usize::from(self.is_recorded) } else { self.unrecorded }
+    }
+
+    /// The content of the record. `None` if there should be no record.
+    pub(crate) fn encode_delivered(&mut self) -> Option<String> {
+        let mut runs: Vec<(u64, u64)> = Vec::new();
+        let mut is_in_run = false;
+        for (id, waiting) in &self.waiting {
+            match runs.last_mut() {
+                _ if !waiting.is_delivered => {}
+                Some((_, last)) if is_in_run => *last = id.0,
+                _ => runs.push((id.0, id.0)),
+            }
+            is_in_run = waiting.is_delivered;
+        }
+        self.unrecorded = 0;
+        self.is_recorded = !runs.is_empty();
+        (!runs.is_empty()).then(|| serde_json::json!(StoredDeliveredRanges { v: 1, runs }).to_string())
+    }
+
+    /// The number of messages that no client has, without notices of dropped messages.
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() - self.delivered - self.notices as usize
+    }
+
+    /// True if a notice of this kind waits for a client.
+    pub(super) fn has_notice(&self, kind: DroppedKind) -> bool {
+        self.waiting.values().any(|waiting| waiting.notice == Some(kind) && !waiting.is_delivered)
+    }
+
+    /// The entries that no client has, in order.
+    pub(crate) fn undelivered(&self) -> impl Iterator<Item = LogId> {
+        self.waiting.iter().filter(|(_, waiting)| !waiting.is_delivered).map(|(id, _)| *id)
+    }
+
+    /// The messages that no client has, and that only one device may get.
+    pub(crate) fn device_only(&self) -> impl Iterator<Item = LogId> {
+        let is_match = |inbox_entry: &InboxEntry| inbox_entry.is_device_only && inbox_entry.is_free();
+        self.waiting.iter().filter(move |(_, inbox_entry)| is_match(inbox_entry)).map(|(id, _)| *id)
+    }
+
+    /// `None` if an entry waits for no client. Otherwise true if a client was sent it, and may still acknowledge it.
+    pub(crate) fn is_held(&self, id: LogId) -> Option<bool> {
+        self.waiting.get(&id).filter(|waiting| !waiting.is_delivered).map(|waiting| waiting.holders > 0)
+    }
+
+    /// Forgets an entry that cannot be read or is removed, so that it is not offered again. This does not change the
+    /// log.
+    pub(crate) fn forget(&mut self, id: LogId) {
+        self.mark_delivered(id);
+        if self.waiting.remove(&id).is_some() {
+            self.delivered -= 1;
+        }
+    }
+
+    /// Entries that a client has, and that stay for others.
+    pub(crate) fn delivered(&self) -> impl Iterator<Item = LogId> {
+        self.waiting.iter().filter(|(_, waiting)| waiting.is_delivered).map(|(id, _)| *id)
+    }
+
+    /// Records that a client has this entry. It only stays for other clients that need it. If it is an error, returns
+    /// the dedup key of the message that caused it.
+    pub(crate) fn mark_delivered(&mut self, id: LogId) -> Option<DedupKey> {
+        if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
+            waiting.is_delivered = true;
+            self.bytes -= waiting.bytes;
+            self.notices -= u32::from(waiting.notice.is_some());
+            self.delivered += 1;
+            self.unrecorded += 1;
+            return waiting.original_key;
+        }
+        None
+    }
+
+    /// Removes entries of a range that a client has and no other needs. Some resources still have to read what
+    /// follows `lagging`, so later entries stay. Returns the removed entries.
+    pub(super) fn sweep(
+        &mut self,
+        range: impl RangeBounds<LogId>,
+        lagging: Option<LogId>,
+    ) -> Vec<SettledEntry> {
+        if self.delivered == 0 {
+            return Vec::new();
+        }
+        let is_settled = |id: &LogId, inbox_entry: &mut InboxEntry| {
+            inbox_entry.is_delivered
+                && inbox_entry.holders == 0
+                && lagging.is_none_or(|lagging| *id <= lagging)
+        };
+        let swept = self.waiting.extract_if(range, is_settled).collect();
+        self.settled(swept)
+    }
+
+    /// The oldest entries that a client has, as far as there are too many.
+    pub(super) fn excess(&self) -> Vec<LogId> {
+        self.delivered().take(self.delivered.saturating_sub(DELIVERED_MAX)).collect()
+    }
+
+    /// Removes entries that a client has, even if others need them. Returns them.
+    pub(super) fn remove_delivered(&mut self, ids: &[LogId]) -> Vec<SettledEntry> {
+        let removed = ids.iter().filter_map(|id| self.waiting.remove_entry(id)).collect();
+        self.settled(removed)
+    }
+
+    fn settled(&mut self, swept: Vec<(LogId, InboxEntry)>) -> Vec<SettledEntry> {
+        self.delivered -= swept.len();
+        if self.delivered == 0 {
+            self.unrecorded = 0;
+        }
+        let settled = |(id, InboxEntry { is_archived, stream_position, .. })| SettledEntry {
+            id,
+            is_archived,
+            dedup_key: None,
+            stream_position,
+        };
+        swept.into_iter().map(settled).collect()
+    }
+}
+
+impl User {
+    /// Handles a stanza that must not be lost. It is decided once, and each retransmission gets the same outcome.
+    pub(crate) fn on_forward(&mut self, now: Now, forward: ForwardedStanza, effects: &mut Effects) {
+        if self.is_delegated_bounce(&forward.stanza) {
+            return self.delivery.accept_bounce(now, &self.hosts, forward, effects);
+        }
+        let ForwardedStanza { name, previous, stanza } = forward;
+        // An address without an account records no outcomes, so it cannot see a gap. It still knows the last outcomes of
+        // a removed account.
+        let exists = self.account.is_some();
+        let known_outcome = self.delivery.known_outcome(&name, if exists { previous } else { None });
+        if matches!(name.sender, EntityKey::Room(_)) {
+            self.settle_sent_to_rooms(now, effects);
+        }
+        match known_outcome {
+            Some(outcome) => self.delivery.confirm(name, outcome, effects),
+            None => match self.receive(now, stanza, true, effects) {
+                ForwardOutcome::Deferred => self
+                    .parked
+                    .wrap_last(|stanza| EntityEvent::Forward(ForwardedStanza { name, previous, stanza })),
+                outcome if exists => self.delivery.record_and_confirm(name, previous, outcome, effects),
+                outcome => self.delivery.confirm(name, outcome, effects),
+            },
+        }
+    }
+
+    /// Handles the recipient's confirmation of one of our forwards.
+    pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        self.finish_room_message(now, &confirmation);
+        if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
+            self.on_subscription_delivered(now, &stanza, effects);
+            let is_of_client =
+                stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|from| !from.is_bare());
+            let target = stanza.to().and_then(|to| self.hosts.entity_of(to));
+            if is_of_client && matches!(target, Some(EntityKey::Domain(_))) {
+                self.delivery.track_bounceable(now, &stanza);
+            }
+        }
+        self.bounce_rejected(now, effects);
+    }
+
+    /// Passes the errors of refused messages to clients, one for each, as long as there is room. An error is as safe
+    /// as its message was. One write settles the message and appends the error, and the error stays until a client
+    /// has it.
+    pub(crate) fn bounce_rejected(&mut self, now: Now, effects: &mut Effects) {
+        while let Some((id, stanza, error)) = self.delivery.first_rejected() {
+            // Clients did not send messages that have the server's address, such as reports to the operator.
+            let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
+            let reply = if is_own && !self.is_removed() { stanza.error_reply(error.clone()) } else { None };
+            if reply.as_ref().is_some_and(|reply| !self.has_capacity_for_error(reply.size())) {
+                return;
+            }
+            // The same write appends the error.
+            let Some(settled) = self.delivery.remove_rejected(id) else { return };
+            let dedup_key = settled.dedup_key;
+            self.settled.push(settled);
+            match reply {
+                Some(reply) => {
+                    self.store_and_deliver(now, LogEntry::error_reply(now, reply, dedup_key), effects)
+                }
+                None => {
+                    if let Some(dedup_key) = dedup_key {
+                        self.delivery.forget_dedup_key(dedup_key);
+                    }
+                }
+            }
+        }
+    }
+
+    /// True if there is room for one more offline message of this size.
+    pub(crate) fn has_offline_capacity(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        self.inbox.len() < limits.offline_messages_max && self.inbox.bytes + bytes <= limits.offline_bytes_max
+    }
+
+    /// True if there is room for a message of this size with this delivery decision. Connected clients get theirs even
+    /// if no offline messages are allowed.
+    pub(crate) fn has_capacity_for(&self, delivery: DeliveryDecision, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        let is_delivered = delivery != DeliveryDecision::Offline
+            && self.inbox.len() < limits.online_messages_max
+            && self.inbox.bytes + bytes <= limits.online_bytes_max;
+        is_delivered || self.has_offline_capacity(bytes)
+    }
+
+    /// True if there is room for an error of this size to this user's own message. Errors have higher limits, so that
+    /// messages from others do not displace them.
+    pub(crate) fn has_capacity_for_error(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        self.inbox.len() < limits.offline_messages_max + limits.outbox_max + limits.errors_max
+            && self.inbox.bytes + bytes <= 2 * limits.offline_bytes_max.max(limits.online_bytes_max)
+    }
+
+    /// Appends a message to the log.
+    pub(crate) fn append_incoming(&mut self, entry: &LogEntry, effects: &mut Effects) -> LogId {
+        self.ensure_id_key(entry.at, effects);
+        let id = self.delivery.next_id(entry.at);
+        let append = entry.to_append(id);
+        self.inbox.recover(id, entry, append.value.len());
+        effects.append(append);
+        id
+    }
+
+    /// Stores a message that was only in memory, and whose client has ended. Other clients read it from the log. If
+    /// the log is full, its sender gets an error. The message is parsed again from the sent bytes. This is rare, and
+    /// saves a second copy.
+    pub(crate) fn store_returned(&mut self, now: Now, bytes: &Bytes, effects: &mut Effects) {
+        let Some(stanza) = Stanza::from_bytes(bytes) else { return };
+        if self.has_offline_capacity(stanza.size()) {
+            self.append_incoming(
+                &LogEntry::new(now, EntryDirection::In(TargetResources::Any), stanza),
+                effects,
+            );
+        } else {
+            self.bounce(&stanza, self.inbox_full_error(), effects);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! An account's sync requests to rooms, and when each is sent. A request is retried until it has a response.
+
+use super::occupant_sessions::{is_overload_error, is_temporary_error};
+use stentor_entity_core::state::lazy_box::{ConstEmpty, LazyBox};
+use stentor_xmpp::{FullJid, Stanza};
+
+/// Ticks for which the response to a join, a leave or a sync request is awaited at first. Doubles with each retry.
+const RETRY_TICKS_INITIAL: u8 = 3;
+const RETRY_TICKS_MAX: u8 = 12;
+/// Errors of a room that cannot be loaded after which a request is given up. The retries take about half a minute.
+const LOAD_FAILURES_MAX: u8 = 5;
+/// The maximum number of sync requests of one account. Beyond it, a client finds its gap at the room's next message.
+const REQUESTS_MAX: usize = 10_000;
+
+/// A request about the occupant session of one client in one room.
+#[derive(Debug)]
+pub(super) struct RoomSyncRequest {
+    pub client: FullJid,
+    pub room: Box<str>,
+    /// The client may have missed presence too.
+    pub wants_changes: bool,
+    /// An out-of-order message has arrived since the request was sent. It may have overtaken the response.
+    is_outdated: bool,
+    /// Ticks until it is sent. At zero, it is sent as soon as the client has capacity for the response.
+    ticks: u8,
+    retry_ticks: u8,
+    load_failures: u8,
+}
+
+#[derive(Debug, Default)]
+struct RoomSyncState {
+    requests: Vec<RoomSyncRequest>,
+    is_timer_set: bool,
+}
+
+impl ConstEmpty for RoomSyncState {
+    const EMPTY: &'static Self = &Self { requests: Vec::new(), is_timer_set: false };
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RoomSyncRequests(LazyBox<RoomSyncState>);
+
+impl RoomSyncRequests {
+    /// True if no request is pending.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.requests.is_empty()
+    }
+
+    fn find(&self, client: &str, room: &str) -> Option<usize> {
+        self.0.requests.iter().position(|request| *request.room == *room && request.client.as_str() == client)
+    }
+
+    /// The pending request for this client and room. A new one is sent after `ticks`.
+    fn get_or_insert(&mut self, client: &FullJid, room: &str, ticks: u8) -> Option<&mut RoomSyncRequest> {
+        let index = self.find(client.as_str(), room).unwrap_or(self.0.requests.len());
+        if index == self.0.requests.len() && index < REQUESTS_MAX {
+            let client = client.clone();
+            let room = room.into();
+            let retry_ticks = RETRY_TICKS_INITIAL;
+            self.0.requests.push(RoomSyncRequest {
+                client,
+                room,
+                wants_changes: false,
+                is_outdated: false,
+                ticks,
+                retry_ticks,
+                load_failures: 0,
+            });
+        }
+        self.0.requests.get_mut(index)
+    }
+
+    /// The client has asked to join or to leave. A sync request follows if the room's response is not received.
+    pub(super) fn await_response(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) {
+            request.ticks = RETRY_TICKS_INITIAL;
+            request.retry_ticks = RETRY_TICKS_INITIAL;
+        }
+    }
+
+    /// A join, a leave or a sync request was refused, so it is retried at the next tick.
+    pub(super) fn retry_soon(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, 1) {
+            request.ticks = request.ticks.min(1);
+        }
+    }
+
+    /// Counts the error for a join, a leave or a sync request. Returns true if the request is to be retried.
+    pub(super) fn record_error(&mut self, client: &FullJid, room: &str, error: &Stanza) -> bool {
+        if is_overload_error(error) {
+            return true;
+        }
+        if !is_temporary_error(error) {
+            return false;
+        }
+        let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) else { return false };
+        request.load_failures = request.load_failures.saturating_add(1);
+        request.load_failures <= LOAD_FAILURES_MAX
+    }
+
+    /// The client has got the whole response to its join request. Nothing is requested, unless it has missed more.
+    pub(super) fn on_joined(&mut self, client: &FullJid, room: &str) {
+        let request = self.find(client.as_str(), room).and_then(|index| self.0.requests.get(index));
+        if request.is_some_and(|request| !request.is_outdated) {
+            self.forget(client.as_str(), room);
+        }
+    }
+
+    /// True if a room still has to send this client the presence that it may have missed.
+    pub(super) fn awaits_changes(&self, client: &FullJid) -> bool {
+        self.0.requests.iter().any(|request| request.wants_changes && request.client == *client)
+    }
+
+    /// The client has missed a message, or got one twice.
+    pub(super) fn on_gap(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, 0) {
+            request.is_outdated = true;
+        }
+    }
+
+    /// The client may have missed anything. A sync request is sent after at most `ticks`.
+    pub(super) fn schedule_check(&mut self, client: &FullJid, room: &str, ticks: u8, wants_changes: bool) {
+        if let Some(request) = self.get_or_insert(client, room, ticks) {
+            request.ticks = request.ticks.min(ticks);
+            request.is_outdated = true;
+            request.wants_changes |= wants_changes;
+        }
+    }
+
+    /// The room has responded. Unless the client has everything now, the next request is due.
+    pub(super) fn on_response(&mut self, client: &FullJid, room: &str, has_all: bool) {
+        match self.get_or_insert(client, room, 0) {
+            Some(request) if !has_all || request.is_outdated => {
+                request.ticks = 0;
+                request.retry_ticks = RETRY_TICKS_INITIAL;
+                request.wants_changes &= request.is_outdated;
+            }
+            _ => self.forget(client.as_str(), room),
+        }
+    }
+
+    /// Removes the pending request for this client and room.
+    pub(super) fn forget(&mut self, client: &str, room: &str) {
+        if let Some(index) = self.find(client, room) {
+            self.0.requests.swap_remove(index);
+        }
+    }
+
+    /// Calls `send` for each request that is due. `send` returns whether it has sent the request.
+    pub(super) fn send_due(&mut self, mut send: impl FnMut(&RoomSyncRequest) -> bool) {
+        for request in self.0.requests.iter_mut().filter(|request| request.ticks == 0) {
+            if send(request) {
+                request.ticks = request.retry_ticks;
+                request.retry_ticks = RETRY_TICKS_MAX.min(request.retry_ticks * 2);
+                request.is_outdated = false;
+            }
+        }
+    }
+
+    /// Returns true if the timer for the next tick has to be set.
+    pub(super) fn start_tick(&mut self) -> bool {
+        self.0.requests.iter().any(|request| request.ticks > 0)
+            && !std::mem::replace(&mut self.0.is_timer_set, true)
+    }
+
+    /// Called when the timer fires. Counts down the ticks of all requests.
+    pub(super) fn tick(&mut self) {
+        if self.is_empty() {
+            *self = Self::default();
+            return;
+        }
+        self.0.is_timer_set = false;
+        for request in self.0.requests.iter_mut() {
+            request.ticks = request.ticks.saturating_sub(1);
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The stored form of an account, as far as others need it: operations, logins, and other entities read these records
+//! without loading the account. The account's behaviour is in the crate `accounts`.
+
+mod disabled;
+mod external;
+pub mod invitations;
+mod password_change;
+pub mod profile;
+mod records;
+mod removed;
+pub mod status;
+
+pub use disabled::{DISABLED, DisabledBy, DisabledRecord, is_suspension};
+pub use external::{EXTERNAL, ExternalIdentity};
+pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
+pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};
+pub use removed::{REMOVED, UploadCleanup, is_name_reserved, removed_name_query};

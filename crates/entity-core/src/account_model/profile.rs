@@ -1,0 +1,134 @@
+//! Reads an account's names and picture from the store, so that a list of people loads no account.
+
+use super::records::CREDENTIALS;
+use super::records::collection::{ACCOUNT, STATE};
+use crate::node_model::item::{self, ITEMS};
+use crate::stored;
+use serde_json::Value;
+use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_xml::Element;
+use stentor_xmpp::ns;
+
+/// The node with the nickname (XEP-0172), which is also the namespace of its item.
+pub const NICK_NODE: &str = "http://jabber.org/protocol/nick";
+/// The node with the pictures (XEP-0084). The id of each is its hash.
+pub const AVATAR_DATA_NODE: &str = "urn:xmpp:avatar:data";
+/// The node with the vCard4 (XEP-0292).
+pub const VCARD4_NODE: &str = "urn:xmpp:vcard4";
+/// The namespace of a vCard4.
+pub const VCARD4: &str = "urn:ietf:params:xml:ns:vcard-4.0";
+/// The collection with the vCard of XEP-0054.
+pub const VCARDS: Collection = Collection("vcard");
+/// The record with that vCard.
+pub const VCARD_RECORD: &str = "vcard-temp";
+/// The record that exists if a client has written a vCard4 since. The card then only has what a vCard4 cannot express.
+pub const REPLACED_RECORD: &str = "replaced";
+/// The record of the picture's hash, in the collection `state`.
+pub const AVATAR_RECORD: &str = "avatar";
+
+/// Items of a node among which the newest is looked for. Clients keep only one.
+const ITEMS_MAX: u32 = 8;
+/// Characters of a name that lists show. A longer one ends with an ellipsis.
+const NAME_CHARS_MAX: usize = 100;
+
+/// An account's names and picture.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProfileSummary {
+    /// The name that the account publishes for its contacts.
+    pub nickname: Option<String>,
+    /// The full name in its vCard.
+    pub full_name: Option<String>,
+    /// The SHA-1 of its picture, in hexadecimal.
+    pub picture_hash: Option<String>,
+}
+
+impl ProfileSummary {
+    /// The full name, followed by the nickname if that is not a part of it.
+    pub fn name(&self) -> Option<String> {
+        match (&self.full_name, &self.nickname) {
+            (Some(full_name), Some(nickname)) if !full_name.contains(nickname) => {
+                Some(format!("{full_name} ({nickname})"))
+            }
+            (full_name, nickname) => full_name.as_ref().or(nickname.as_ref()).cloned(),
+        }
+    }
+
+    /// The store queries whose results [`Self::read`] takes.
+    pub fn queries() -> Vec<StoreQuery> {
+        let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
+        let items = |node| StoreQuery::RecordsBetween {
+            collection: ITEMS,
+            after: Some(item::key(node, "")),
+            before: Some(item::key(node, "\u{10ffff}")),
+            is_backward: false,
+            limit: ITEMS_MAX,
+        };
+        vec![
+            record(ACCOUNT, CREDENTIALS),
+            record(STATE, AVATAR_RECORD),
+            record(VCARDS, VCARD_RECORD),
+            items(VCARD4_NODE),
+            items(NICK_NODE),
+        ]
+    }
+
+    /// Parses the query results. `None` if there is no account.
+    pub fn read(results: Vec<QueryResult>) -> Option<Self> {
+        let [QueryResult::Record(Some(_)), avatar, vcard, vcard4, nick] =
+            <[QueryResult; 5]>::try_from(results).ok()?
+        else {
+            return None;
+        };
+        let vcard = record_text(&vcard, "xml").and_then(|xml| Element::parse(&xml, ns::VCARD).ok());
+        let vcard4 = newest_payload(VCARD4_NODE, vcard4);
+        // A vCard4 is never older than the other form.
+        let card_field = |name: &str, old_name: &str| match &vcard4 {
+            // Earlier versions could store an empty name before the real one.
+            Some(card) => {
+                let mut fields = card.children().filter(|field| field.is(name, VCARD4));
+                fields.find_map(|field| single_line(&field.child("text", VCARD4)?.text()))
+            }
+            None => single_line(&vcard.as_ref()?.child(old_name, ns::VCARD)?.text()),
+        };
+        let published = newest_payload(NICK_NODE, nick).and_then(|nick| single_line(&nick.text()));
+        Some(Self {
+            nickname: published.or_else(|| card_field("nickname", "NICKNAME")),
+            full_name: card_field("fn", "FN"),
+            picture_hash: record_text(&avatar, "hash"),
+        })
+    }
+}
+
+/// The store queries whose results [`public_name`] takes.
+pub fn public_name_queries() -> [StoreQuery; 2] {
+    [VCARD_RECORD, REPLACED_RECORD].map(|key| StoreQuery::Record { collection: VCARDS, key: key.into() })
+}
+
+/// The name that everybody may read: that in the vCard of XEP-0054, unless a vCard4 has replaced it. The nodes with the
+/// other names may be only for contacts.
+pub fn public_name(results: &[QueryResult]) -> Option<String> {
+    let [vcard, QueryResult::Record(None)] = results else { return None };
+    let vcard = Element::parse(&record_text(vcard, "xml")?, ns::VCARD).ok()?;
+    ["FN", "NICKNAME"].into_iter().find_map(|field| single_line(&vcard.child(field, ns::VCARD)?.text()))
+}
+
+/// A string in the JSON of a record.
+fn record_text(result: &QueryResult, key: &str) -> Option<String> {
+    let QueryResult::Record(Some(record)) = result else { return None };
+    Some(stored::decode::<Value>(&record.value)?.get(key)?.as_str()?.to_owned())
+}
+
+fn newest_payload(node: &str, result: QueryResult) -> Option<Element> {
+    let (_, newest) = item::parse_items(node, Some(result)).pop()?;
+    newest.payload()
+}
+
+/// A name as one line of bounded length. `None` if it is blank.
+pub fn single_line(text: &str) -> Option<String> {
+    let mut name = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    if let Some((end, _)) = name.char_indices().nth(NAME_CHARS_MAX) {
+        name.truncate(end);
+        name.push('…');
+    }
+    (!name.is_empty()).then_some(name)
+}

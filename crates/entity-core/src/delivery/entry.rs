@@ -1,0 +1,317 @@
+//! A log entry: an XML element that contains the stanza unchanged.
+//!
+//! `<log:entry v='1' way='out' at='1700000000000' stream='…' count='7'>…</log:entry>` is a message from this user.
+//! The entries with `way='out'` are also the outbox. `<log:entry v='1' way='in' at='…' to='any'>…</log:entry>` is a
+//! message for this user, with the delivery decision. Other attributes:
+//!
+//! - `way='own'`: both, a message to oneself.
+//! - `way='said' by='…'`: a message in this room, and its author.
+//! - `answers='…'`: the entry is the error for the message with this dedup key, or that message as a listener has
+//!   changed it.
+//! - `archive='1'`: the entry stays after it is settled, and clients may query it.
+//! - `same='…'`: the entry with this number has the same message, for another client.
+//! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
+//! - `watch='1'`: a webhook gets an event if no client acknowledges the message.
+//! - `read='1'`: an imported message that its recipient had got at the old server. It needs format level 4.
+
+use super::DedupKey;
+use crate::Hosts;
+use bytes::Bytes;
+use std::fmt::Display;
+use std::io::Write;
+use stentor_engine::limits::CONTACT_BYTES_MAX;
+use stentor_engine::{FormatLevel, LogAppend, LogId, Now, StreamId};
+use stentor_upload::percent_encode;
+use stentor_xml::{raw_attribute, raw_attributes};
+use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+
+/// The namespace of stored entries.
+const NS: &str = "urn:stentor:log:1";
+
+/// The direction of an entry, with its details.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EntryDirection {
+    /// Sent by this user. If the stream is managed, this has the stream and the number of the stanza in it.
+    Out(Option<(StreamId, u64)>),
+    /// Received, for these resources.
+    In(TargetResources),
+    /// Both: a message to oneself.
+    ToSelf(TargetResources, Option<(StreamId, u64)>),
+    /// A message in this room, by this person.
+    Groupchat(BareJid),
+}
+
+/// Which resources a received message is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetResources {
+    /// All that accept messages. If there are none, those that the account has later.
+    Any,
+    /// The resource in the stanza's `to`. If it no longer exists, all that accept messages, so that no accepted
+    /// message is lost (XEP-0198 5: delivery to an alternate resource).
+    Addressed,
+    /// Only the resource in the stanza's `to`. It waits until that resource is back.
+    Device,
+}
+
+/// An entry of the log.
+#[derive(Clone, Debug)]
+pub struct LogEntry {
+    /// When it was accepted, milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The direction: from this user, or for this user.
+    pub direction: EntryDirection,
+    /// For an error: the dedup key of the message that it rejects. For a changed message: that of the original.
+    pub original_key: Option<DedupKey>,
+    /// True if the entry stays in the log after it is settled.
+    pub is_archived: bool,
+    /// The entry that has the same message for another client. Clients get the id of that entry.
+    pub duplicate_of: Option<LogId>,
+    /// The id that clients get for an imported message.
+    pub alias: Option<Box<str>>,
+    /// True if a webhook gets an event in case no client acknowledges the message.
+    pub is_watched: bool,
+    /// True for imported history, which is not unread.
+    pub is_read: bool,
+    /// The stanza, with the `from` that the server has set.
+    pub stanza: Stanza,
+}
+
+/// The entry cannot be read. It is damaged, or a later version wrote it.
+#[derive(Debug, thiserror::Error)]
+#[error("a log entry cannot be read")]
+pub struct EntryParseError;
+
+/// The text by which the archive finds the messages of a contact: the bare address, cut if it is too long.
+pub fn contact(address: &Jid) -> Box<str> {
+    let bare = address.to_bare();
+    let end = bare.as_str().floor_char_boundary(CONTACT_BYTES_MAX);
+    bare.as_str().get(..end).unwrap_or_default().into()
+}
+
+/// True if the messages with this address are a chat apart from those with its bare address. That holds for the
+/// occupants of this server's rooms.
+pub fn has_own_chat(address: &Jid, hosts: &Hosts) -> bool {
+    hosts.level >= FormatLevel::V4
+        && hosts.is_room_service(address.domain())
+        && address.as_str().len() <= CONTACT_BYTES_MAX
+}
+
+fn as_display(value: &Option<impl Display>) -> Option<&dyn Display> {
+    value.as_ref().map(|value| value as _)
+}
+
+fn unescape(alias: &str) -> Option<Box<str>> {
+    percent_encoding::percent_decode_str(alias).decode_utf8().ok().map(Into::into)
+}
+
+/// The attributes in the start tag of a stored entry.
+#[derive(Default)]
+struct EntryHeader<'a> {
+    v: Option<&'a str>,
+    at: Option<&'a str>,
+    way: Option<&'a str>,
+    archive: Option<&'a str>,
+    to: Option<&'a str>,
+    by: Option<&'a str>,
+    stream: Option<&'a str>,
+    count: Option<&'a str>,
+    answers: Option<&'a str>,
+    same: Option<&'a str>,
+    alias: Option<&'a str>,
+    watch: Option<&'a str>,
+    read: Option<&'a str>,
+}
+
+impl<'a> EntryHeader<'a> {
+    fn parse(entry: &'a [u8]) -> Self {
+        let mut head = Self::default();
+        for (name, value) in raw_attributes(entry) {
+            let field = match name {
+                b"v" => &mut head.v,
+                b"at" => &mut head.at,
+                b"way" => &mut head.way,
+                b"archive" => &mut head.archive,
+                b"to" => &mut head.to,
+                b"by" => &mut head.by,
+                b"stream" => &mut head.stream,
+                b"count" => &mut head.count,
+                b"answers" => &mut head.answers,
+                b"same" => &mut head.same,
+                b"alias" => &mut head.alias,
+                b"watch" => &mut head.watch,
+                b"read" => &mut head.read,
+                _ => continue,
+            };
+            *field = str::from_utf8(value).ok();
+        }
+        head
+    }
+}
+
+impl LogEntry {
+    /// An entry with the current time.
+    pub fn new(now: Now, direction: EntryDirection, stanza: Stanza) -> Self {
+        let is_archived = false;
+        let is_watched = false;
+        Self {
+            at: now.unix,
+            direction,
+            original_key: None,
+            is_archived,
+            duplicate_of: None,
+            alias: None,
+            is_watched,
+            is_read: false,
+            stanza,
+        }
+    }
+
+    /// The error for the message with this dedup key. It is sent to the client that sent the message.
+    pub fn error_reply(now: Now, error: Stanza, dedup_key: Option<DedupKey>) -> Self {
+        Self {
+            original_key: dedup_key,
+            ..Self::new(now, EntryDirection::In(TargetResources::Addressed), error)
+        }
+    }
+
+    /// The other side of an account's message: its sender if it was received, or else its recipient.
+    pub fn peer(&self) -> Option<&Jid> {
+        if matches!(self.direction, EntryDirection::In(_)) { self.stanza.from() } else { self.stanza.to() }
+    }
+
+    /// The contact by which the entry is found: the other person, or the author in a room.
+    fn contact(&self) -> Option<Box<str>> {
+        match &self.direction {
+            EntryDirection::Groupchat(person) => Some(contact(&person.to_jid())),
+            _ => self.peer().map(contact),
+        }
+    }
+
+    /// The write that appends this entry to the log.
+    pub fn to_append(&self, id: LogId) -> LogAppend {
+        let contact = self.is_archived.then(|| self.contact()).flatten();
+        LogAppend { id, contact, value: self.to_bytes() }
+    }
+
+    /// Serialises the entry for the store.
+    pub fn to_bytes(&self) -> Bytes {
+        let mut out = Vec::with_capacity(self.stanza.size() + 224);
+        let (direction, targets, stream_position) = match &self.direction {
+            EntryDirection::Out(stream_position) => ("out", None, *stream_position),
+            EntryDirection::In(targets) => ("in", Some(*targets), None),
+            EntryDirection::ToSelf(targets, stream_position) => ("own", Some(*targets), *stream_position),
+            EntryDirection::Groupchat(_) => ("said", None, None),
+        };
+        for part in ["<log:entry xmlns:log='", NS, "' xmlns='", ns::CLIENT, "' v='1'"] {
+            out.extend_from_slice(part.as_bytes());
+        }
+        // No value has a character that would have to be escaped, and a bare JID neither (RFC 7622 3.3.1).
+        let mut attribute = |name: &str, value: Option<&dyn Display>| {
+            let Some(value) = value else { return };
+            for part in [" ", name, "='"].iter() {
+                out.extend_from_slice(part.as_bytes());
+            }
+            let _ = write!(out, "{value}");
+            out.push(b'\'');
+        };
+        let targets = targets.map(|targets| match targets {
+            TargetResources::Any => "any",
+            TargetResources::Addressed => "named",
+            TargetResources::Device => "device",
+        });
+        attribute("at", Some(&self.at));
+        attribute("way", Some(&direction));
+        attribute("archive", self.is_archived.then_some(&"1"));
+        attribute("to", as_display(&targets));
+        attribute(
+            "by",
+            if let EntryDirection::Groupchat(person) = &self.direction { Some(person) } else { None },
+        );
+        attribute("stream", as_display(&stream_position.map(|(stream, _)| stream)));
+        attribute("count", as_display(&stream_position.map(|(_, count)| count)));
+        attribute("answers", as_display(&self.original_key));
+        attribute("same", as_display(&self.duplicate_of.map(|id| id.0)));
+        attribute("alias", as_display(&self.alias.as_deref().map(percent_encode)));
+        attribute("watch", self.is_watched.then_some(&"1"));
+        attribute("read", self.is_read.then_some(&"1"));
+        out.push(b'>');
+        self.stanza.write_to(&mut out);
+        out.extend_from_slice(b"</log:entry>");
+        out.into()
+    }
+
+    /// The version of a stored entry, whatever else it has.
+    pub(crate) fn version(bytes: &[u8]) -> Option<u64> {
+        raw_attribute(bytes, "v")?.parse().ok()
+    }
+
+    /// When a stored entry was accepted, in milliseconds since 1970 UTC. Zero if it cannot be read.
+    pub(crate) fn time(bytes: &[u8]) -> u64 {
+        raw_attribute(bytes, "at").and_then(|at| at.parse().ok()).unwrap_or_default()
+    }
+
+    /// The alias of a stored entry, if it has one.
+    pub(crate) fn alias(bytes: &[u8]) -> Option<Box<str>> {
+        unescape(raw_attribute(bytes, "alias")?)
+    }
+
+    /// Parses the format that `to_bytes` writes.
+    ///
+    /// # Errors
+    /// The bytes are no entry, or have an unknown version.
+    pub fn parse(bytes: &[u8]) -> Result<Self, EntryParseError> {
+        let text = str::from_utf8(bytes).map_err(|_| EntryParseError)?;
+        let (_, rest) = text.split_once('>').ok_or(EntryParseError)?;
+        let inner = rest.strip_suffix("</log:entry>").ok_or(EntryParseError)?;
+        let entry_header = EntryHeader::parse(bytes);
+        if entry_header.v != Some("1") {
+            return Err(EntryParseError);
+        }
+        let at = entry_header.at.and_then(|at| at.parse().ok()).ok_or(EntryParseError)?;
+        let stream = entry_header.stream.and_then(StreamId::parse);
+        let stream_position = stream.zip(entry_header.count.and_then(|count| count.parse().ok()));
+        let targets = match entry_header.to {
+            Some("any") => Ok(TargetResources::Any),
+            Some("named") => Ok(TargetResources::Addressed),
+            Some("device") => Ok(TargetResources::Device),
+            _ => Err(EntryParseError),
+        };
+        let direction = match entry_header.way {
+            Some("out") => EntryDirection::Out(stream_position),
+            Some("in") => EntryDirection::In(targets?),
+            Some("own") => EntryDirection::ToSelf(targets?, stream_position),
+            Some("said") => EntryDirection::Groupchat(
+                entry_header.by.and_then(|by| BareJid::parse(by).ok()).ok_or(EntryParseError)?,
+            ),
+            _ => return Err(EntryParseError),
+        };
+        let original_key = entry_header.answers.and_then(DedupKey::parse);
+        let is_archived = entry_header.archive == Some("1");
+        let duplicate_of = entry_header.same.and_then(|id| id.parse().ok()).map(LogId);
+        let alias = entry_header.alias.and_then(unescape);
+        let is_watched = entry_header.watch == Some("1");
+        let is_read = entry_header.read == Some("1");
+        let stanza = Stanza::parse(inner).map_err(|_| EntryParseError)?;
+        Ok(Self {
+            at,
+            direction,
+            original_key,
+            is_archived,
+            duplicate_of,
+            alias,
+            is_watched,
+            is_read,
+            stanza,
+        })
+    }
+}
+
+impl EntryDirection {
+    /// The stream in which this user's client sent it, and its number there.
+    pub fn stream_position(&self) -> Option<(StreamId, u64)> {
+        match self {
+            Self::Out(stream_position) | Self::ToSelf(_, stream_position) => *stream_position,
+            Self::In(_) | Self::Groupchat(_) => None,
+        }
+    }
+}

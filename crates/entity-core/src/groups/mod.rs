@@ -1,0 +1,36 @@
+//! Groups: accounts of one host that are on each other's rosters, and may have a room.
+//!
+//! One entity for each host stores its groups ([`records`]), and decides each [`GroupChange`]. Then it sends the
+//! group's current state to the room and the accounts (`protocol/groups.rs`). Every such message has a version, so it
+//! is safe to retry, and an old one does no harm. Decision 0037 has the reasons.
+
+mod change;
+mod delivery;
+mod entity;
+mod group;
+mod records;
+
+pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
+pub use entity::GroupService;
+pub use records::{
+    GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, ROOM_RECORD, RoomClaim, StoredGroup,
+    account_created_at, account_query, is_room_free, room_queries,
+};
+pub(crate) use records::{MEMBERS, PENDING_GROUPS};
+
+use stentor_engine::EntityKey;
+use stentor_xmpp::BareJid;
+
+/// The largest group whose members are put on each other's rosters. That many members make 249,500 items.
+pub const CONTACTS_MAX: usize = 500;
+/// The maximum number of members of a group. A room cannot have more.
+pub const MEMBERS_MAX: usize = 10_000;
+/// The localpart of the entity. An account with this name is another entity.
+pub const LOCALPART: &str = "+groups";
+
+/// The key of the entity with the groups of this address's host.
+pub fn key(address: &BareJid) -> EntityKey {
+    EntityKey::Service(
+        BareJid::new(Some(LOCALPART), address.domain()).unwrap_or_else(|_| address.to_domain()),
+    )
+}

@@ -1,0 +1,216 @@
+//! The records of groups. Operations read them straight from the store.
+//!
+//! Each change has a version, which is its id in the entity's log. The records say in which version the accounts and
+//! the room last needed an update, and up to which version all of them have confirmed.
+
+use super::CONTACTS_MAX;
+use crate::account_model::CREDENTIALS;
+use crate::account_model::collection::{ACCOUNT, STATE};
+use crate::room_model::collection::ROOM;
+use crate::stored::{self, ROWS_MAX};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::Not;
+use stentor_engine::{Collection, QueryResult, StoreQuery};
+
+/// One record for each group, under its id.
+pub const GROUP_RECORDS: Collection = Collection("groups");
+/// One record for each member, under the group's id, a space, and the account's localpart.
+pub(crate) const MEMBERS: Collection = Collection("members");
+/// An empty record for each group whose accounts or room have yet to confirm a change.
+pub(crate) const PENDING_GROUPS: Collection = Collection("busy");
+/// The name of a room's [`RoomClaim`].
+pub const ROOM_RECORD: &str = "group";
+
+/// The data that a group keeps about its import.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum GroupImport {
+    /// The hash of the imported data.
+    Hash(String),
+    /// From format level 3 on: all that a second run needs. The revision is that hash. Any change here is a use.
+    Renewable(Box<stentor_transfer::ImportedOwner>),
+}
+
+/// A group without its members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupRecord {
+    pub(super) v: u8,
+    /// The name that people see.
+    pub name: String,
+    /// True if it has a room.
+    pub has_room: bool,
+    /// True if a directory keeps it.
+    pub is_directory: bool,
+    /// False once it is deleted. The record stays until all members know, or for an `entry` that had a room.
+    pub exists: bool,
+    /// The number of members.
+    pub size: usize,
+    /// The import that has made it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub imported: Option<GroupImport>,
+    /// The version that created it, which distinguishes it from other groups with its id. `None` before format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
+    /// The directory's id for it, from format level 3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
+    /// The last version that concerns all accounts.
+    pub(super) changed: u64,
+    /// The last version after which the room needs the name and all members.
+    pub(super) room_changed: u64,
+    /// [`RoomClaim::since`] of the room that has the members. Zero before its first response.
+    pub(super) room_since: u64,
+    /// The version up to which everybody has confirmed.
+    pub(super) settled: u64,
+}
+
+impl GroupRecord {
+    /// Decodes a record of [`GROUP_RECORDS`].
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        stored::decode_checked(value).ok()
+    }
+
+    /// True if it exists, or if this entry of the directory brings it back. Otherwise its id goes to a new group.
+    pub fn continues_with(&self, entry: Option<&str>) -> bool {
+        self.exists || entry.is_some() && self.entry.as_deref() == entry
+    }
+
+    /// True if its members are on each other's rosters.
+    pub fn has_contacts(&self) -> bool {
+        self.size <= CONTACTS_MAX
+    }
+}
+
+/// A member of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberRecord {
+    pub(super) v: u8,
+    /// When the account was created. A later account with the same name is no member.
+    pub created: u64,
+    /// The name under which the others see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The number of other members for whom its roster had no room.
+    #[serde(default)]
+    pub missing: usize,
+    /// True if it has left. The record stays until everybody knows.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) has_left: bool,
+    /// True if an import has added it. The account then has the bookmarks that it wants.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) is_imported: bool,
+    /// The last version that concerns this account.
+    pub(super) changed: u64,
+}
+
+/// All records of a group.
+#[derive(Clone, Debug, Default)]
+pub struct StoredGroup {
+    /// The default if there is no such group.
+    pub head: GroupRecord,
+    /// By localpart.
+    pub(super) members: BTreeMap<String, MemberRecord>,
+}
+
+impl StoredGroup {
+    /// The store queries for the group with this id.
+    pub fn queries(id: &str) -> Vec<StoreQuery> {
+        let after = Some(format!("{id} ").into());
+        let before = Some(format!("{id}!").into());
+        vec![
+            StoreQuery::Record { collection: GROUP_RECORDS, key: id.into() },
+            StoreQuery::RecordsBetween {
+                collection: MEMBERS,
+                after,
+                before,
+                is_backward: false,
+                limit: ROWS_MAX,
+            },
+        ]
+    }
+
+    /// Parses the query results. `None` if the store has failed, or the group's own record cannot be read.
+    pub fn from_rows(query_result: &[QueryResult]) -> Option<Self> {
+        let [QueryResult::Record(group_record), QueryResult::Records(members)] = query_result else {
+            return None;
+        };
+        let group_record = group_record.as_ref().map_or_else(
+            || Some(GroupRecord::default()),
+            |group_record| GroupRecord::parse(&group_record.value),
+        )?;
+        let members = members.iter().filter_map(|record| {
+            Some((record.key.split_once(' ')?.1.to_owned(), stored::decode_checked(&record.value).ok()?))
+        });
+        Some(Self { head: group_record, members: members.collect() })
+    }
+
+    /// The members, by localpart.
+    pub fn members(&self) -> impl Iterator<Item = (&String, &MemberRecord)> {
+        self.members.iter().filter(|(_, member)| !member.has_left)
+    }
+
+    /// The member with this localpart.
+    pub fn member(&self, local: &str) -> Option<&MemberRecord> {
+        self.members.get(local).filter(|member| !member.has_left)
+    }
+
+    /// The localparts of the accounts that are affected by unconfirmed changes.
+    pub fn pending(&self) -> impl Iterator<Item = &String> {
+        let is_pending = |member: &MemberRecord| self.head.changed.max(member.changed) > self.head.settled;
+        self.members.iter().filter(move |(_, member)| is_pending(member)).map(|(local, _)| local)
+    }
+}
+
+/// The record by which a room belongs to the group with the same localpart.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RoomClaim {
+    pub v: u8,
+    /// The group's host.
+    pub host: String,
+    /// The group's name, as the room last got it.
+    pub name: String,
+    /// The version in which the room became the group's. A room that was destroyed and made again has another one.
+    pub since: u64,
+    /// The last version that the room has applied.
+    pub version: u64,
+    /// True if the room stores who is in the group. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub lists_members: bool,
+}
+
+impl RoomClaim {
+    /// False if the group with this [`GroupRecord::created`] is newer than the claim, which then is an earlier group's.
+    pub fn belongs_to(&self, created: Option<u64>) -> bool {
+        created.is_none_or(|created| created <= self.since)
+    }
+}
+
+/// The store queries about a room, for [`is_room_free`].
+pub fn room_queries() -> Vec<StoreQuery> {
+    ["founded", ROOM_RECORD].map(|name| StoreQuery::Record { collection: ROOM, key: name.into() }).into()
+}
+
+/// True if the room does not exist, or belongs to the group with this [`GroupRecord::created`].
+pub fn is_room_free(query_result: &[QueryResult], created: Option<u64>) -> bool {
+    let [QueryResult::Record(Some(_)), QueryResult::Record(claim)] = query_result else { return true };
+    claim
+        .as_ref()
+        .and_then(|record| stored::decode::<RoomClaim>(&record.value))
+        .is_some_and(|claim| claim.belongs_to(created))
+}
+
+/// The store queries about an account, for [`account_created_at`].
+pub fn account_query() -> Vec<StoreQuery> {
+    vec![
+        StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() },
+        StoreQuery::Record { collection: STATE, key: "created".into() },
+    ]
+}
+
+/// When the account was created, in milliseconds since 1970 UTC. `None` if there is no account.
+pub fn account_created_at(query_result: &[QueryResult]) -> Option<u64> {
+    let [QueryResult::Record(Some(_)), QueryResult::Record(created)] = query_result else { return None };
+    let at = || stored::decode::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
+    Some(at().unwrap_or(0))
+}

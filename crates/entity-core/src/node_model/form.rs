@@ -1,0 +1,90 @@
+//! The forms of a node: its configuration (XEP-0060 8.2), and its metadata (5.4). Each field has its registered type
+//! (16.4), even if only one value is possible here. Libraries that know the types reject the whole form otherwise.
+
+use super::NodeConfig;
+use super::options::{NodeHost, OPTIONS, OptionType, row};
+use crate::protocol::InternalElement;
+use crate::protocol::nodes::RosterGroupNames;
+use crate::stanza::xep_0004_forms::{self as forms, FormField};
+use std::collections::BTreeSet;
+use stentor_xml::Element;
+use stentor_xmpp::{Jid, Stanza};
+
+/// The `FORM_TYPE` of a node's configuration.
+pub(super) const NODE_CONFIG: &str = "http://jabber.org/protocol/pubsub#node_config";
+/// The `FORM_TYPE` of a node's metadata.
+const META_DATA: &str = "http://jabber.org/protocol/pubsub#meta-data";
+/// The options that are part of the metadata, besides the size of payloads.
+const METADATA_OPTIONS: &[&str] =
+    &["title", "description", "type", "language", "contact", "access_model", "publish_model", "max_items"];
+/// The languages that the form offers. Any other is accepted too.
+const LANGUAGES: &[&str] = &[
+    "ar", "bn", "cs", "de", "en", "es", "fa", "fr", "hi", "id", "it", "ja", "ko", "nl", "pl", "pt", "ru",
+    "sv", "tr", "uk", "vi", "zh",
+];
+
+impl OptionType {
+    /// The type of its field (XEP-0004 3.3).
+    fn field_type(self) -> &'static str {
+        match self {
+            Self::Boolean | Self::Off => "boolean",
+            Self::Count(_) | Self::Text(_) => "text-single",
+            Self::OneOf(_) | Self::Language => "list-single",
+            Self::Jids => "jid-multi",
+            Self::Groups => "list-multi",
+        }
+    }
+}
+
+impl NodeConfig {
+    /// The values of a field. Earlier versions stored any text as a contact, which a field of addresses cannot have.
+    fn displayed_values(&self, name: &str) -> Vec<&str> {
+        let mut values = self.values(name);
+        values.retain(|value| name != "contact" || Jid::parse(value).is_ok());
+        values
+    }
+
+    /// The configuration as a form: to be filled in, or as a result. `groups` are those of the owner's roster.
+    pub fn to_form(&self, node_host: NodeHost, form_type: &str, groups: &[String]) -> Element {
+        let choices = |name, option_type| -> Vec<&str> {
+            let offered: BTreeSet<&str> = match option_type {
+                OptionType::OneOf(options) => return options.to_vec(),
+                OptionType::Language => LANGUAGES.iter().copied().collect(),
+                OptionType::Groups => groups.iter().map(String::as_str).collect(),
+                _ => return Vec::new(),
+            };
+            offered.union(&self.values(name).into_iter().collect()).copied().collect()
+        };
+        let rows =
+            OPTIONS.iter().map(|row| (row, format!("pubsub#{}", row.0), choices(row.0, row.kind(node_host))));
+        let rows: Vec<_> = rows.collect();
+        let fields = rows.iter().map(|(row, name, options)| FormField {
+            options,
+            values: self.displayed_values(row.0),
+            ..FormField::new(name, row.kind(node_host).field_type(), row.4)
+        });
+        forms::write(form_type, NODE_CONFIG, fields)
+    }
+
+    /// The metadata for everybody who may read the node. `more` has the fields that are not in the configuration: their
+    /// names, types and values.
+    pub fn to_meta_data(&self, node_host: NodeHost, more: &[(&str, &str, Vec<&str>)]) -> Element {
+        let own = METADATA_OPTIONS.iter().filter_map(|name| {
+            Some((*name, row(name)?.kind(node_host).field_type(), self.displayed_values(name)))
+        });
+        let payload_max = self.payload_max(node_host).map(|max| max.to_string());
+        let size = ("max_payload_size", "text-single", payload_max.as_deref().into_iter().collect());
+        let all = own.chain([size]).chain(more.iter().cloned()).filter(|(.., values)| !values.is_empty());
+        let all: Vec<_> = all.map(|(name, kind, values)| (format!("pubsub#{name}"), kind, values)).collect();
+        let fields = all.iter().map(|(name, kind, values)| FormField {
+            values: values.clone(),
+            ..FormField::new(name, kind, "")
+        });
+        forms::write("result", META_DATA, fields)
+    }
+}
+
+/// The groups of the sender's roster, which the account adds to a request for a form.
+pub fn roster_groups(request: &Stanza) -> Vec<String> {
+    RosterGroupNames::from_stanza(request).map(|names| names.names).unwrap_or_default()
+}

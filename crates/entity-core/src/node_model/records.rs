@@ -1,0 +1,48 @@
+//! The records of a publish-subscribe service and its nodes that others read or erase.
+
+use crate::stored;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{Collection, QueryResult, StoreQuery};
+
+/// Single records: the creation of the node, the node itself, the time at which it is woken, and its import.
+pub const NODE: Collection = Collection("node");
+
+/// The name of the [`NodeCreationRecord`].
+pub const CREATION_RECORD: &str = "founded";
+
+/// The record of the node's creation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NodeCreationRecord {
+    v: u8,
+    /// When, milliseconds since 1970 UTC.
+    pub at: u64,
+    /// The bare JID of the creator.
+    pub by: Box<str>,
+    /// False for a node from before services had shards.
+    #[serde(default)]
+    pub has_parts: bool,
+}
+
+impl NodeCreationRecord {
+    /// The record of a node that `by` creates at the time `at`.
+    pub fn new(at: u64, by: &str) -> Self {
+        Self { v: 1, at, by: by.into(), has_parts: true }
+    }
+}
+
+/// Returns the store query for the creation of a service's node.
+pub fn node_creation_query() -> StoreQuery {
+    StoreQuery::Record { collection: NODE, key: CREATION_RECORD.into() }
+}
+
+/// Parses the result of [`node_creation_query`]: milliseconds since 1970 UTC. `None` if the node does not exist.
+pub fn node_created_at(query_result: &[QueryResult]) -> Option<u64> {
+    let [QueryResult::Record(Some(record))] = query_result else { return None };
+    stored::decode::<NodeCreationRecord>(&record.value).map(|creation| creation.at)
+}
+
+/// One record for each creator, with the number of the nodes.
+pub const NODE_COUNTS: Collection = Collection("created");
+
+/// One record for each pair of a person and a node.
+pub const USER_RELATIONS: Collection = Collection("people");

@@ -1,0 +1,190 @@
+//! Requests of sessions and operators to an account, and the markers that accounts put on presence for each other.
+
+use super::{ChildElements, FlagAttribute, TextContent};
+use stentor_xml::Element;
+use stentor_xmpp::Stanza;
+
+elements! { "urn:stentor:clients:1";
+    /// An installation of a client has logged in (XEP-0388 2.3).
+    DeviceLogin = "login" -> DeviceLoginResponse {
+        id: String,
+        software: Option<String>,
+        device: Option<String>,
+        /// The suffix of the names that the server gives to its resources.
+        resource: Option<String>,
+        /// The number of the token that it has presented, and whether it invalidates that token.
+        used: Option<String>,
+        forgets: bool = FlagAttribute("forget", "true"),
+        /// The number of its new token, with the mechanism and the digest of the password that the token ends with.
+        token: Option<String>,
+        mechanism: Option<String>,
+        credential: Option<String>,
+    }
+    /// When the new token expires, as a time of RFC 3339.
+    DeviceLoginResponse = "login" { ends: Option<String> }
+    /// An installation has bound a resource whose name it has chosen itself.
+    RecordBoundResource = "bound" -> () { id: String, resource: String }
+    /// Starts the session of a client that asked for one in its authentication (XEP-0386).
+    BeginSession = "begin" -> BeginSessionResponse { resource: String, wants_carbons: bool = FlagAttribute("carbons", "1") }
+    /// Where the account's archive begins and ends, if it has one.
+    BeginSessionResponse = "begun" { metadata: Option<Element> = ChildElements }
+    /// Asks for the installations.
+    ListDevices = "clients" -> DeviceList {}
+    /// All installations of an account.
+    DeviceList = "clients" { all: Vec<DeviceInfo> = ChildElements }
+    /// An installation. Times are in milliseconds since 1970 UTC.
+    DeviceInfo = "client" {
+        id: String,
+        software: Option<Box<str>>,
+        device: Option<Box<str>>,
+        resource: String,
+        since: u64,
+        seen: u64,
+        token_ends: Option<u64> = "token-ends",
+        chosen: Vec<ChosenResource> = ChildElements,
+    }
+    /// A resource whose name an installation has chosen.
+    ChosenResource = "bound" { resource: String }
+    /// Removes an installation, with its tokens, sessions and push registrations.
+    RemoveDevice = "remove" -> () { id: String }
+    /// Disables the account.
+    DisableAccount = "disable" -> () { reason: Option<String> }
+    /// Enables a disabled account.
+    EnableAccount = "enable" -> () {}
+    /// Enables a disabled account, unless its login provider has disabled it. Format level 4.
+    EnableUnlessSuspended = "enable-unless-suspended" -> () {}
+    /// Asks whether the account is disabled.
+    GetAccountState = "state" -> AccountState {}
+    /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
+    AccountState = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
+}
+
+one_of! {
+    /// A request about an account's access.
+    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableUnlessSuspended, GetAccountState
+}
+
+elements! { "urn:stentor:reset:1";
+    /// Creates the link to reset the password. It `ends` in milliseconds since 1970 UTC.
+    CreateReset = "make" -> () { token: String, ends: u64 }
+    /// Asks whether a link is valid.
+    CheckReset = "check" -> () { token: String }
+    /// Sets the keys of a password, and uses the link up.
+    UseReset = "use" -> () { token: String, keys: String = TextContent }
+}
+
+one_of! {
+    /// A request about the link to reset a password.
+    #[expect(clippy::enum_variant_names, reason = "variants are named after their elements")]
+    pub PasswordResetRequest: CreateReset, CheckReset, UseReset
+}
+
+elements! { "urn:stentor:logins:1";
+    /// Creates an account without a password, for the provider's person with this id. It needs no account.
+    CreateExternalAccount = "create" {
+        id: Option<String>,
+        /// The source of the id, from format level 3.
+        issuer: Option<String>,
+        /// True if the person has just presented a signed token.
+        is_confirmed: bool = FlagAttribute("confirm", "true"),
+        is_by_operator: bool = FlagAttribute("operator", "true"),
+        /// When the person's password last changed. Format level 3.
+        password_changed: Option<String> = "changed",
+    }
+    /// The provider knows the person. With `relinks`, the account takes this id in place of its own.
+    AdmitLogin = "admit" -> AdmitLoginResponse {
+        id: Option<String>,
+        issuer: Option<String>,
+        is_confirmed: bool = FlagAttribute("confirm", "true"),
+        relinks: bool = FlagAttribute("relink", "true"),
+        password_changed: Option<String> = "changed",
+        /// Revokes the tokens of devices if the person's previous signed token was presented before this time, in
+        /// milliseconds since 1970 UTC. Format level 4.
+        expiry_cutoff: Option<u64> = "cutoff",
+    }
+    /// The account can be used.
+    LoginAdmitted = "admitted" {}
+    /// An operator has disabled the account.
+    AccountDisabled = "disabled" {}
+    /// The account belongs to an earlier person with this name.
+    IdentityMismatch = "other-person" {}
+    /// The provider has disabled the person.
+    SuspendAccount = "suspend" -> () { reason: Option<String> }
+    /// Ends the sessions, unless the person has presented a token since this time, in milliseconds since 1970 UTC.
+    ExpireSessions = "lapse" -> () { before: u64 }
+}
+
+one_of! {
+    /// The response to [`AdmitLogin`].
+    pub AdmitLoginResponse: LoginAdmitted, AccountDisabled, IdentityMismatch
+}
+
+one_of! {
+    /// A provider's request about an existing account.
+    pub ProviderRequest: AdmitLogin, SuspendAccount, ExpireSessions
+}
+
+elements! { super::ADMIN;
+    /// Stores the record of the account's role. Without a text, the role ends.
+    SetRole = "role" -> () { record: String = TextContent }
+}
+
+/// The namespace of the notices from an account to its own process.
+const NOTICES: &str = "urn:stentor:notices:1";
+
+elements! { NOTICES;
+    /// One of the account's clients has removed it.
+    SelfRemovalNotice = "self-removal" {}
+    /// The account is new or gone, or its names may have changed.
+    NameChangeNotice = "name-change" {}
+}
+
+/// True if an account's call to its process is a notice, which gets no response.
+pub fn is_account_notice(call: &Stanza) -> bool {
+    call.children().any(|child| child.namespace == NOTICES)
+}
+
+elements! { super::DOMAINS;
+    /// From an account that is erased with its domain, to a sender: settle the confirmed messages now. It needs format
+    /// level 4.
+    SettleRequest = "settle" {}
+}
+
+elements! { "urn:stentor:hidden:1";
+    /// In presence to an account: a client of it that must not get the presence.
+    HiddenResource = "hidden" { resource: String = "from" }
+}
+
+elements! { "urn:stentor:directed:1";
+    /// In `unavailable`: a client has directed it to the account, so it is not a duplicate.
+    DirectedPresenceMarker = "directed" {}
+}
+
+as_json! { "urn:stentor:memberships:1";
+    ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
+}
+
+/// Asks for the rooms to which the account belongs.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ListAccountRooms {}
+
+/// Asks for the account's groups.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ListAccountGroups {}
+
+/// The rooms of an account.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct AccountRooms {
+    /// The address of each room that stores something about it: an affiliation, a ban, voice or a hat.
+    pub addresses: Vec<String>,
+    /// Its nickname in each room to which it subscribes.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub subscriptions: std::collections::BTreeMap<String, String>,
+}
+
+/// The groups of an account.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct AddressList {
+    /// The address of each.
+    pub addresses: Vec<String>,
+}

@@ -1,0 +1,91 @@
+//! The messages between the groups of a host, its accounts and its rooms. Each is JSON in an internal element.
+
+use crate::groups::{GroupChange, GroupChangeOutcome};
+use serde::{Deserialize, Serialize};
+
+as_json! { "urn:stentor:groups:1";
+    GroupChange = "change" -> GroupChangeOutcome, GroupChangeOutcome = "verdict", GroupUpdate = "update", GroupUpdateAck = "updated",
+    GroupRoomUpdate = "room-update", GroupRoomUpdateAck = "room-updated", GroupMemberRemoval = "removed", GroupRoomLoss = "room-loss",
+}
+
+/// Notifies an account of everything that a group gives it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupUpdate {
+    pub id: String,
+    /// The version of the host's groups. An account ignores one that is older than the last.
+    pub version: u64,
+    /// `None` if the account has left.
+    pub membership: Option<GroupMembership>,
+    /// True if an import has added the account.
+    pub is_imported: bool,
+    /// The localparts and names of the members that belong on its roster.
+    pub contacts: Vec<(String, Option<String>)>,
+}
+
+/// An account's membership in a group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupMembership {
+    /// When the member's account was created.
+    pub created: u64,
+    /// The group's name.
+    pub name: String,
+    /// The address of the group's room.
+    pub room: Option<String>,
+}
+
+/// An account has stored an [`GroupUpdate`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupUpdateAck {
+    pub id: String,
+    pub version: u64,
+    pub local: String,
+    /// The number of contacts for which its roster had no room. `None` if the account cannot be a member.
+    pub missing: Option<usize>,
+}
+
+/// Notifies a group's room of its name, and of some of its members.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupRoomUpdate {
+    pub host: String,
+    /// The version of the host's groups, as in [`GroupUpdate`].
+    pub version: u64,
+    /// See [`crate::groups::GroupRecord::created`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<u64>,
+    pub name: String,
+    /// False if the group has no room any more. Then none is created.
+    pub is_wanted: bool,
+    /// True if the group may take an imported room.
+    pub is_imported: bool,
+    /// Localparts, each with true for a member.
+    pub people: Vec<(String, bool)>,
+    /// Those of `people` who get a notice if they are new to the group. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub announced: Vec<String>,
+}
+
+/// A room has stored a [`GroupRoomUpdate`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupRoomUpdateAck {
+    pub id: String,
+    pub version: u64,
+    /// The localparts in the update.
+    pub people: Vec<String>,
+    /// The version since which the room is the group's. `None` if it is not.
+    pub since: Option<u64>,
+}
+
+/// A group's room has lost something that the group may have given it. It is a reliable message, from format level 3.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupRoomLoss {
+    pub id: String,
+    /// The localpart of somebody who has no affiliation any more. `None` if the room has ended.
+    pub local: Option<String>,
+}
+
+/// A member's account was removed. It is a reliable message.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupMemberRemoval {
+    pub id: String,
+    pub created: u64,
+}

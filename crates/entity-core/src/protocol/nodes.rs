@@ -1,0 +1,116 @@
+//! Elements between nodes, their service and accounts. Times are in milliseconds since 1970 UTC.
+
+use super::{ChildElements, FlagAttribute, TextChildren, TextContent};
+use stentor_engine::FormatLevel;
+use stentor_xmpp::{BareJid, Jid};
+
+const NS: &str = "urn:stentor:nodes:1";
+const RELATION: &str = "urn:stentor:relation:1";
+const LAST_ITEMS: &str = "urn:stentor:last-items:0";
+
+elements! { NS;
+    /// From a node to its service: its creator, its title, and whether everybody may see it. A deleted node has none.
+    NodeListingUpdate = "listing" { by: Option<Box<str>>, title: Option<Box<str>>, is_public: Option<bool> = "public" }
+    /// From a node to its service: the rights of some people. A person without any has no relation with it any more.
+    NodeUserUpdates = "people" { all: Vec<NodeUserRights> = ChildElements }
+    /// A person's affiliation and subscriptions at a node.
+    NodeUserRights = "person" { jid: BareJid, affiliation: Option<Box<str>>, subscriptions: Vec<NodeSubscriptionInfo> = ChildElements }
+    /// A subscribed address, and the state of its subscription.
+    NodeSubscriptionInfo = "subscription" { jid: Box<str>, state: Box<str> }
+    /// From a node to its service: a change of the time at which it wants to be woken.
+    #[derive(Copy)]
+    WakeTimeChange = "due" { before: Option<u64>, after: Option<u64> }
+    /// From the service to a node that has asked for this time.
+    WakeNode = "wake" { at: u64 }
+    /// Names a shard of the service in a message from it or to it. Shards have no address that a stanza could name.
+    ServiceShardTag = "part" { number: u16 }
+    /// In a request on its way to a shard: the relations that the service itself has stored, as JSON.
+    LegacyRelations = "earlier" { relations: String = TextContent }
+    /// From an account: it was removed. From the service to a node: this account was.
+    NodeUserRemoval = "removed" { jid: Option<BareJid> }
+    /// To an account: the sender has given it a right, at this time from format level 4 on.
+    GrantNotice = "granted" { at: Option<u64> }
+    /// From a node to an account: whether it wants to know when clients come online.
+    PresenceInterest = "follows" { is: bool }
+    /// In a publication: the round in which the account has sent it. Equal requests from the round `since` on can be
+    /// without a response.
+    #[derive(Copy)]
+    PublishRound = "round" { round: u64 = "is", since: u64 }
+    /// In a request for a form: the groups of the sender's roster.
+    RosterGroupNames = "groups" { names: Vec<String> = TextChildren("group", NS) }
+    /// In a notification to a contact: the contact's addresses that have subscribed. With `is_last`, interested clients
+    /// have the item already.
+    SubscribedAddresses = "subscribed" { is_last: bool = "last", addresses: Vec<Jid> = TextChildren("jid", NS) }
+    /// From an account to itself: bookmarks a room, or without a name removes its bookmark. With `old_name`, none is
+    /// added, but one that has this name is renamed.
+    SetBookmark = "bookmark" -> () { room: String, name: Option<String>, old_name: Option<String> }
+    /// From a node to one of its relays: changes of subscriptions, after the end of all earlier ones if `is_cleared`.
+    #[derive(Default)]
+    RelaySubscriberUpdates = "receivers" { is_cleared: bool = "clear", all: Vec<RelaySubscriberUpdate> = ChildElements }
+    /// A change of one subscription at a relay. One that has ended and is not approved was revoked.
+    RelaySubscriberUpdate = "receiver" {
+        jid: Jid,
+        has_ended: bool = FlagAttribute("ended", "1"),
+        is_approved: bool = FlagAttribute("approved", "1"),
+        delivers: bool = FlagAttribute("delivers", "1"),
+        has_gap: bool = FlagAttribute("gap", "1"),
+    }
+    /// In a notification to a relay: whether all its subscribers get it, and how many of them at a time.
+    RelayFanout = "spread" { is_for_all: bool = "all", window: u16 }
+    /// From a node to a relay, in the last item for one subscriber: the relay passes it on.
+    RelayedLastItem = "last-item" { to: Jid }
+    /// From an account to itself: work on its nodes is due.
+    PepMaintenance = "upkeep" {}
+}
+
+impl GrantNotice {
+    /// The notice of a right that was given at this time.
+    pub fn new(level: FormatLevel, at: u64) -> Self {
+        Self { at: (level >= FormatLevel::V4).then_some(at) }
+    }
+}
+
+impl RelaySubscriberUpdate {
+    /// True if the subscriber has ended the subscription, and still gets the notifications before this change.
+    pub fn is_unsubscription(&self) -> bool {
+        self.has_ended && self.is_approved
+    }
+
+    /// True if the subscription ends at once. Below format level 4, a node may send a ban like an unsubscription.
+    pub fn is_revocation(&self, level: FormatLevel) -> bool {
+        self.has_ended && (!self.is_approved || level < FormatLevel::V4)
+    }
+}
+
+elements! { RELATION;
+    /// From a node to its owner's account: how does the roster list this person?
+    GetRosterRelation = "relation" -> RosterRelationInfo { jid: BareJid }
+    /// A contact's subscription to the account's presence, and its roster groups. A response has no address.
+    RosterRelationInfo = "relation" {
+        jid: Option<BareJid>,
+        is_contact: bool = FlagAttribute("contact", "1"),
+        groups: Vec<Box<str>> = TextChildren("group", RELATION),
+    }
+    /// From a node: it asks about these people and wants their changes, or needs no more reports.
+    WatchRosterRelations = "relations" { is_over: bool = FlagAttribute("end", "1"), people: Vec<WatchedContact> = ChildElements }
+    /// A person whose roster relation a node watches.
+    WatchedContact = "person" { jid: BareJid }
+    /// From the account: the requested relations, or a later change.
+    RosterRelations = "relations" { all: Vec<RosterRelationInfo> = ChildElements }
+}
+
+elements! { LAST_ITEMS;
+    /// From a client's account to a contact: the client wants the last items of these nodes. With
+    /// `includes_subscribed`, which the previous release ignores, also those of the nodes to which it has subscribed.
+    LastItemsRequest = "last-items" {
+        includes_subscribed: bool = FlagAttribute("subscribed", "1"),
+        nodes: Vec<Box<str>> = TextChildren("node", LAST_ITEMS),
+    }
+}
+
+impl NodeUserRights {
+    /// True if the person has an affiliation or a subscription.
+    pub fn has_relation(&self) -> bool {
+        self.affiliation.is_some() || !self.subscriptions.is_empty()
+    }
+}

@@ -1,0 +1,49 @@
+//! Elements between rooms, their service, accounts and operators. [`super::occupant_session`] has those about positions
+//! in a log.
+
+use super::{ChildElements, SortedJsonContent, TextChildren};
+use crate::Hosts;
+use crate::protocol::InternalElement;
+use stentor_engine::{EntityKey, LogId};
+use stentor_xml::Element;
+use stentor_xmpp::{BareJid, Jid, Stanza};
+
+pub(super) const NS: &str = "urn:stentor:rooms:1";
+
+elements! { NS;
+    /// An operator creates the room.
+    CreateRoom = "found" -> () { owner: BareJid }
+    /// From a room to an account: whether the room stores something about it.
+    RoomMembershipNotice = "belongs" { is: bool }
+    /// From an account to such a room: it was removed.
+    RoomUserRemoval = "removed" {}
+    /// In an account's retraction: when an earlier account with its name was removed, in milliseconds since 1970 UTC.
+    /// Older messages are not its own. Format level 4.
+    PredecessorRemoval = "predecessor" { at: u64 }
+    /// In a stored message: the message before it.
+    PreviousMessageId = "follows" { id: LogId }
+    /// In a message that a room sends for somebody: the real address. The account applies its rules about senders to it.
+    /// From format level 4 on, also in a request to a device, and in a node's messages about a subscription that an
+    /// owner has given.
+    MessageAuthor = "author" { jid: Jid }
+    /// Beside a request for claims: the notification that a mentioned person gets if the scripts agree.
+    PendingMention = "mention" { author: Option<Jid>, mentions: Option<Element> = ChildElements }
+    /// In a stored message: the accounts that may have got a mention of it. Format level 4.
+    MentionedAccounts = "mentioned" { accounts: Vec<BareJid> = TextChildren("jid", NS) }
+    /// From a room to an account: the messages with these archive ids are gone, and so are their mentions. `oldest`
+    /// is the log entry of the oldest of them. Format level 4.
+    MentionWithdrawal = "unmention" { oldest: LogId, ids: Vec<String> = TextChildren("id", NS) }
+    /// An operator removes a batch of a room's log. Without `before`, the room chooses the current end of its log.
+    ClearRoomHistory = "clear" -> ClearedBatch { after: LogId, before: Option<LogId> }
+    /// The number of messages in a removed batch, and the range of the next batch.
+    ClearedBatch = "cleared" { messages: u64, before: LogId, next: Option<LogId> }
+    /// From a room to its service: how it is listed. `None` if it has ended.
+    RoomListingUpdate = "listing" { listing: Option<crate::room_model::RoomListing> = SortedJsonContent }
+}
+
+/// Names the author of a message, if the recipient has an account here.
+pub fn add_author(message: &mut Stanza, author: &Jid, hosts: &Hosts) {
+    if matches!(message.to().and_then(|to| hosts.entity_of(to)), Some(EntityKey::User(_))) {
+        message.push(&MessageAuthor { jid: author.clone() }.to_element());
+    }
+}

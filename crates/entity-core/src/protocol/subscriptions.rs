@@ -1,0 +1,90 @@
+//! Between a room and the account of a subscriber ([decision 0042](../../../../docs/decisions/0042-subscribers.md)).
+
+use super::TextContent;
+use crate::archive::ArchiveIdCipher;
+use serde::{Deserialize, Serialize};
+use stentor_engine::LogId;
+use stentor_xmpp::{BareJid, Jid};
+
+pub const NS: &str = "urn:stentor:subscriptions:1";
+
+/// An account's subscription to a room. The room sends it as a reliable message, and the account stores it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RoomSubscription {
+    pub room: String,
+    pub nick: String,
+    /// True once it has ended. It then stays until the messages of its time are delivered.
+    pub is_over: bool,
+    pub log: RoomLogRange,
+    /// The parts of `log` during which the account did not subscribe, the oldest first. They need format level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<SubscriptionGap>,
+}
+
+/// The messages between the end of a subscription and the start of the next: those after `after`, up to `last`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SubscriptionGap {
+    pub after: u64,
+    pub last: u64,
+}
+
+impl RoomSubscription {
+    /// Moves a position in the room's log past the gaps that it has reached.
+    pub fn skip_gaps(&self, position: u64) -> u64 {
+        self.gaps.iter().fold(position, |at, gap| if gap.after <= at { at.max(gap.last) } else { at })
+    }
+
+    /// The last message before the first gap that this position has not passed.
+    pub fn next_gap(&self, position: u64) -> Option<u64> {
+        self.gaps.iter().find(|gap| position < gap.last).map(|gap| gap.after)
+    }
+
+    /// The part of the log after the last gap.
+    pub fn log_after_gaps(&self) -> RoomLogRange {
+        RoomLogRange { start: self.gaps.last().map_or(self.log.start, |gap| gap.last), ..self.log }
+    }
+}
+
+/// The part of a room's log that a subscriber may read. Entries are named by their numbers.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct RoomLogRange {
+    pub ids: ArchiveIdCipher,
+    /// The wanted nodes, with a bit for each.
+    pub nodes: u16,
+    /// The range begins after `start`, and ends with `last`. Only a notice from the room moves `last`.
+    pub start: u64,
+    pub last: u64,
+    /// A client has acknowledged all messages up to here.
+    pub position: u64,
+}
+
+as_json! { NS; RoomSubscription = "subscribed" }
+
+elements! { NS;
+    /// A reliable message from the room: the subscription has ended after this message. `None` if the room has ended.
+    RoomSubscriptionEnd = "unsubscribed" { last: Option<LogId> }
+    /// In a new message of the room: its position in the log, and its author.
+    RoomLogPosition = "logged" { after: LogId, id: LogId, by: BareJid }
+    /// In an event that the room does not store.
+    TransientEventMarker = "unlogged" {}
+    /// From the room, until the account confirms: the last message of the log.
+    RoomLogTailNotice = "ends" { id: LogId }
+    /// From the account: it has stored this end of the room's log.
+    RoomLogTailAck = "confirmed" { id: LogId }
+    /// From the account: it has no such subscription, or wants none.
+    DeclineSubscription = "declined" {}
+    /// Behind a new subscription, or the end of a room: somebody else has asked for it. The account applies its rules
+    /// about senders.
+    SubscriptionActor = "actor" { jid: Jid }
+    /// Beside a request for claims: a request to subscribe that no client of the person has sent, as XML.
+    PendingSubscription = "pending" { request: String = TextContent }
+    /// Beside a request for claims: the room subscribes this member if the scripts agree.
+    PendingMember = "member" { actor: Option<Jid>, is_announced: bool }
+    /// Beside a subscriber's claims: the subscription ends if the scripts refuse the person now.
+    SubscriberCheck = "check" {}
+}
+
+one_of! {
+    /// An element for an account.
+    pub SubscriberMessage: RoomLogPosition, RoomLogTailNotice, TransientEventMarker, RoomSubscription, RoomSubscriptionEnd
+}

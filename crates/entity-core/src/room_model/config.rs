@@ -1,0 +1,482 @@
+//! A room's configuration (XEP-0045 10.2). One table has a line for each field of the form, and is also used for
+//! storing. `muc#roomconfig_enablelogging` is absent, since no discussions are published.
+
+use super::privileges::OccupantRole;
+use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use stentor_engine::FormatLevel;
+use stentor_xmpp::{StanzaCondition, StanzaError};
+use subtle::ConstantTimeEq;
+
+/// Occupants of a room that has no limit of its own.
+const OCCUPANTS_MAX: usize = 100_000;
+/// Occupants that a room shows at most, whatever its configuration.
+pub const VISIBLE_LIMIT: usize = 10_000;
+/// The most messages that a room shows to somebody who enters.
+pub const HISTORY_MAX: usize = 200;
+/// The default number of occupants that a room shows to the others, besides moderators.
+const VISIBLE_DEFAULT: usize = 500;
+/// Days for which a room may keep messages: a century.
+const ARCHIVE_DAYS_MAX: usize = 36_500;
+/// Characters of a text in the form.
+const TEXT_MAX: usize = 1_024;
+/// The prefix of fields that no specification defines (XEP-0068 3.4).
+pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
+/// The prefix that these fields had at first. Forms may still use it.
+const REGISTERED_FIELDS: &str = "muc#roomconfig_";
+
+/// The field for the room's node. It exists from [`NODE_FIELD_LEVEL`] on.
+pub const NODE_FIELD: &str = "muc#roomconfig_pubsub";
+/// The format level from which a room stores its node. An earlier release would drop the value.
+pub const NODE_FIELD_LEVEL: FormatLevel = FormatLevel::V4;
+
+/// The occupants who may send private messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PrivateMessagePolicy {
+    Anyone,
+    Participants,
+    Moderators,
+    None,
+}
+
+impl PrivateMessagePolicy {
+    /// The value in forms.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Anyone => "anyone",
+            Self::Participants => "participants",
+            Self::Moderators => "moderators",
+            Self::None => "none",
+        }
+    }
+}
+
+/// A room's configuration. A value that is not stored has its default.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoomConfig {
+    v: u8,
+    pub name: String,
+    pub description: String,
+    pub language: String,
+    /// True if every participant may change the subject. If not, only moderators may.
+    pub is_subject_open: bool,
+    /// A client that asks for another person's nickname gets a similar one, instead of an error.
+    pub finds_nicknames: bool,
+    /// True if members may invite others to a members-only room.
+    pub members_invite: bool,
+    pub private_messages: PrivateMessagePolicy,
+    /// `None` if only the server's limit applies.
+    pub(crate) occupants_max: Option<usize>,
+    /// The roles whose presence is shown to others.
+    pub shown_roles: BTreeSet<OccupantRole>,
+    /// The number of occupants that are shown to the others, besides moderators. Zero means all.
+    pub shown_max: usize,
+    /// The roles that may read the list of members, if the room shows addresses.
+    pub list_readers: BTreeSet<OccupantRole>,
+    /// True if the service lists the room.
+    pub is_public: bool,
+    /// True if the room stays when the last occupant leaves.
+    pub is_persistent: bool,
+    pub is_moderated: bool,
+    pub is_members_only: bool,
+    pub(crate) is_password_protected: bool,
+    pub(crate) password: String,
+    /// True if everybody in the room sees the addresses of the others. If not, only moderators do.
+    pub is_non_anonymous: bool,
+    pub history_max: usize,
+    /// True if old messages can be read by everybody who may enter.
+    pub is_archived: bool,
+    /// A message is forwarded to members who are mentioned in it and are not in the room.
+    pub forwards_mentions: bool,
+    /// The room announces its picture by presence from its own address.
+    pub announces_picture: bool,
+    /// Days for which messages are kept. Zero: as long as the host allows.
+    pub archive_days: usize,
+    /// True if each member with an account here becomes a subscriber.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub subscribes_members: bool,
+    /// The URI of the node that belongs to the room, such as its space (XEP-0503).
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub node_uri: String,
+}
+
+impl Default for RoomConfig {
+    fn default() -> Self {
+        let everybody =
+            BTreeSet::from([OccupantRole::Visitor, OccupantRole::Participant, OccupantRole::Moderator]);
+        Self {
+            v: 1,
+            name: String::new(),
+            description: String::new(),
+            language: String::new(),
+            is_subject_open: false,
+            finds_nicknames: false,
+            members_invite: false,
+            private_messages: PrivateMessagePolicy::Anyone,
+            occupants_max: None,
+            shown_roles: everybody.clone(),
+            shown_max: VISIBLE_DEFAULT,
+            list_readers: everybody,
+            is_public: true,
+            is_persistent: true,
+            is_moderated: false,
+            is_members_only: false,
+            is_password_protected: false,
+            password: String::new(),
+            is_non_anonymous: false,
+            history_max: 50,
+            is_archived: true,
+            forwards_mentions: true,
+            announces_picture: true,
+            archive_days: 0,
+            subscribes_members: false,
+            node_uri: String::new(),
+        }
+    }
+}
+
+/// How the value of a field is read and written.
+enum FieldAccessor {
+    Text(fn(&mut RoomConfig) -> &mut String),
+    Secret(fn(&mut RoomConfig) -> &mut String),
+    Flag(fn(&mut RoomConfig) -> &mut bool),
+    Number(fn(&mut RoomConfig) -> &mut usize, usize),
+    Limit(fn(&mut RoomConfig) -> &mut Option<usize>),
+    Roles(fn(&mut RoomConfig) -> &mut BTreeSet<OccupantRole>),
+    Senders,
+    Whois,
+}
+
+/// The form: the name of each field, its label, and its value in [`RoomConfig`].
+const FIELDS: &[(&str, &str, FieldAccessor)] = &[
+    ("muc#roomconfig_roomname", "Name", FieldAccessor::Text(|config| &mut config.name)),
+    ("muc#roomconfig_roomdesc", "Description", FieldAccessor::Text(|config| &mut config.description)),
+    ("muc#roomconfig_lang", "Language of the discussion", FieldAccessor::Text(|config| &mut config.language)),
+    (
+        "muc#roomconfig_changesubject",
+        "Participants may change the subject",
+        FieldAccessor::Flag(|config| &mut config.is_subject_open),
+    ),
+    (
+        "{urn:stentor:room-config:0}findnickname",
+        "Assign a similar nickname if the requested one is taken",
+        FieldAccessor::Flag(|config| &mut config.finds_nicknames),
+    ),
+    (
+        "muc#roomconfig_allowinvites",
+        "Members may invite others to a members-only room",
+        FieldAccessor::Flag(|config| &mut config.members_invite),
+    ),
+    ("muc#roomconfig_allowpm", "Who may send private messages", FieldAccessor::Senders),
+    (
+        "muc#roomconfig_maxusers",
+        "Maximum number of occupants",
+        FieldAccessor::Limit(|config| &mut config.occupants_max),
+    ),
+    (
+        "muc#roomconfig_presencebroadcast",
+        "Roles whose presence others see",
+        FieldAccessor::Roles(|config| &mut config.shown_roles),
+    ),
+    (
+        "{urn:stentor:room-config:0}presencemax",
+        "Maximum number of occupants shown in a large room, besides moderators (0: all)",
+        FieldAccessor::Number(|config| &mut config.shown_max, VISIBLE_LIMIT),
+    ),
+    (
+        "muc#roomconfig_getmemberlist",
+        "Roles that may read the list of members",
+        FieldAccessor::Roles(|config| &mut config.list_readers),
+    ),
+    (
+        "muc#roomconfig_publicroom",
+        "List the room publicly",
+        FieldAccessor::Flag(|config| &mut config.is_public),
+    ),
+    (
+        "muc#roomconfig_persistentroom",
+        "Persistent (keep the room when everyone has left)",
+        FieldAccessor::Flag(|config| &mut config.is_persistent),
+    ),
+    (
+        "muc#roomconfig_moderatedroom",
+        "Moderated (only occupants with voice may speak)",
+        FieldAccessor::Flag(|config| &mut config.is_moderated),
+    ),
+    (
+        "muc#roomconfig_membersonly",
+        "Only members may enter",
+        FieldAccessor::Flag(|config| &mut config.is_members_only),
+    ),
+    (
+        "muc#roomconfig_passwordprotectedroom",
+        "Require a password",
+        FieldAccessor::Flag(|config| &mut config.is_password_protected),
+    ),
+    ("muc#roomconfig_roomsecret", "The password", FieldAccessor::Secret(|config| &mut config.password)),
+    ("muc#roomconfig_whois", "Who sees the addresses of occupants", FieldAccessor::Whois),
+    (
+        "muc#maxhistoryfetch",
+        "Maximum number of history messages sent on joining",
+        FieldAccessor::Number(|config| &mut config.history_max, HISTORY_MAX),
+    ),
+    (
+        "muc#roomconfig_enablearchiving",
+        "Messages are archived",
+        FieldAccessor::Flag(|config| &mut config.is_archived),
+    ),
+    (
+        "muc#roomconfig_forwardmentions",
+        "Notify absent members when they are mentioned",
+        FieldAccessor::Flag(|config| &mut config.forwards_mentions),
+    ),
+    (
+        "{urn:stentor:room-config:0}avatarpresence",
+        "The room's picture is also announced by presence",
+        FieldAccessor::Flag(|config| &mut config.announces_picture),
+    ),
+    (
+        "{urn:stentor:room-config:0}archivedays",
+        "Days to keep archived messages (0: as long as the server keeps them)",
+        FieldAccessor::Number(|config| &mut config.archive_days, ARCHIVE_DAYS_MAX),
+    ),
+    (
+        "{urn:stentor:room-config:0}subscribemembers",
+        "Members receive messages without joining (MucSub)",
+        FieldAccessor::Flag(|config| &mut config.subscribes_members),
+    ),
+    (
+        NODE_FIELD,
+        "The URI of the room's PubSub node or space",
+        FieldAccessor::Text(|config| &mut config.node_uri),
+    ),
+];
+
+const SENDERS: &[&str] = &["anyone", "participants", "moderators", "none"];
+const LIMITS: &[&str] = &["10", "30", "100", "300", "1000", "none"];
+const ROLES: &[&str] = &["moderator", "participant", "visitor"];
+const WHOIS: &[&str] = &["moderators", "anyone"];
+
+/// A field of the form with its current value.
+#[derive(Clone, Debug)]
+pub struct RoomConfigField {
+    pub name: &'static str,
+    pub kind: &'static str,
+    pub label: &'static str,
+    pub options: &'static [&'static str],
+    pub values: Vec<String>,
+}
+
+impl RoomConfigField {
+    /// The field as it is written to a form.
+    pub fn field(&self) -> FormField<'_> {
+        let Self { name, kind, label, options, values } = self;
+        let values = values.iter().map(String::as_str).collect();
+        FormField { name, kind, label, options, values, is_required: false }
+    }
+}
+
+impl FieldAccessor {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Text(_) | Self::Number(..) => "text-single",
+            Self::Secret(_) => "text-private",
+            Self::Flag(_) => "boolean",
+            Self::Limit(_) | Self::Senders | Self::Whois => "list-single",
+            Self::Roles(_) => "list-multi",
+        }
+    }
+
+    fn options(&self) -> &'static [&'static str] {
+        match self {
+            Self::Senders => SENDERS,
+            Self::Limit(_) => LIMITS,
+            Self::Roles(_) => ROLES,
+            Self::Whois => WHOIS,
+            _ => &[],
+        }
+    }
+
+    fn get(&self, config: &mut RoomConfig) -> Vec<String> {
+        let one = match self {
+            Self::Text(of) | Self::Secret(of) => of(config).clone(),
+            Self::Flag(of) => u8::from(*of(config)).to_string(),
+            Self::Number(of, _) => of(config).to_string(),
+            Self::Limit(of) => of(config).map_or("none".to_owned(), |limit| limit.to_string()),
+            Self::Roles(of) => return of(config).iter().map(|role| role.name().to_owned()).collect(),
+            Self::Senders => config.private_messages.name().to_owned(),
+            Self::Whois => if config.is_non_anonymous { "anyone" } else { "moderators" }.to_owned(),
+        };
+        vec![one]
+    }
+
+    /// The values that the field accepts, in words.
+    fn describe_allowed_values(&self) -> String {
+        match self {
+            Self::Text(_) | Self::Secret(_) => format!("at most {TEXT_MAX} characters"),
+            Self::Flag(_) => "0 or 1".to_owned(),
+            Self::Number(_, max) => format!("a number from 0 to {max}"),
+            Self::Limit(_) => "a number above 0, or none".to_owned(),
+            Self::Roles(_) | Self::Senders | Self::Whois => self.options().join(", "),
+        }
+    }
+
+    /// Sets the value of the field. `None` if the values are invalid.
+    fn set(&self, config: &mut RoomConfig, values: &[String]) -> Option<()> {
+        let first = values.first().map_or("", String::as_str);
+        match self {
+            Self::Text(of) | Self::Secret(of) if first.chars().count() <= TEXT_MAX => {
+                *of(config) = first.to_owned()
+            }
+            Self::Text(_) | Self::Secret(_) => return None,
+            Self::Flag(of) => *of(config) = parse_bool(first)?,
+            Self::Number(of, max) => {
+                *of(config) = first.trim().parse().ok().filter(|number| number <= max)?
+            }
+            Self::Limit(of) if matches!(first, "none" | "") => *of(config) = None,
+            Self::Limit(of) => *of(config) = Some(first.trim().parse().ok().filter(|limit| *limit > 0)?),
+            Self::Roles(of) => {
+                let roles: Option<BTreeSet<OccupantRole>> =
+                    values.iter().map(|name| OccupantRole::from_name(name)).collect();
+                *of(config) = roles?.into_iter().filter(|role| *role != OccupantRole::None).collect();
+            }
+            Self::Senders => {
+                config.private_messages = match first {
+                    "anyone" => PrivateMessagePolicy::Anyone,
+                    "participants" => PrivateMessagePolicy::Participants,
+                    "moderators" => PrivateMessagePolicy::Moderators,
+                    "none" => PrivateMessagePolicy::None,
+                    _ => return None,
+                }
+            }
+            Self::Whois => config.is_non_anonymous = WHOIS.iter().position(|value| *value == first)? == 1,
+        }
+        Some(())
+    }
+}
+
+impl RoomConfig {
+    /// The status code that notifies occupants of a change (10.2.1).
+    pub const CHANGED: u16 = 104;
+
+    /// The status codes for the change from `before` (10.2.1).
+    pub fn status_codes_since(&self, before: Self) -> Vec<u16> {
+        let is_non_anonymous = self.is_non_anonymous;
+        let whois =
+            (before.is_non_anonymous != is_non_anonymous).then_some(if is_non_anonymous { 172 } else { 173 });
+        whois
+            .into_iter()
+            .chain((Self { is_non_anonymous, ..before } != *self).then_some(Self::CHANGED))
+            .collect()
+    }
+
+    /// The fields of the form with their current values.
+    pub fn fields(&self) -> Vec<RoomConfigField> {
+        let mut config = self.clone();
+        let field = |(name, label, field_accessor): &'static (&str, &str, FieldAccessor)| {
+            let values = field_accessor.get(&mut config);
+            let options = field_accessor.options();
+            // XEP-0004 3.3: the value of a list must be one of its options. But the command line can set any number
+            // of occupants.
+            let is_listed = values.iter().all(|value| options.contains(&value.as_str()));
+            match field_accessor {
+                FieldAccessor::Limit(_) if !is_listed => {
+                    RoomConfigField { name, kind: "text-single", label, values, options: &[] }
+                }
+                _ => RoomConfigField { name, kind: field_accessor.kind(), label, values, options },
+            }
+        };
+        FIELDS.iter().map(field).collect()
+    }
+
+    /// This configuration with the values of a form. Fields that the form omits stay.
+    ///
+    /// # Errors
+    /// `not-acceptable`: a value is invalid, or the required password is empty (10.1.3).
+    pub fn with_form(&self, form: &SubmittedForm) -> Result<Self, StanzaError> {
+        let not_acceptable = |text: String| StanzaError::new(StanzaCondition::NotAcceptable).with_text(text);
+        let mut config = self.clone();
+        // The password turns the protection on or off, unless the same form decides that. Other servers have no such field.
+        if let Some(password) = form.values("muc#roomconfig_roomsecret") {
+            config.is_password_protected = password.first().is_some_and(|text| !text.is_empty());
+        }
+        for (var, label, value) in FIELDS {
+            let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
+            if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
+                let invalid = || {
+                    not_acceptable(format!(
+                        "The field \"{label}\" accepts {}.",
+                        value.describe_allowed_values()
+                    ))
+                };
+                value.set(&mut config, values).ok_or_else(invalid)?;
+            }
+        }
+        if config.is_password_protected && config.password.is_empty() {
+            return Err(not_acceptable(
+                "The room requires a password, but the password is empty. Set one, or turn \
+                 the requirement off."
+                    .to_owned(),
+            ));
+        }
+        Ok(config)
+    }
+
+    /// The configuration with the fields of an import. A field that does not fit keeps its default, and is noted.
+    pub fn from_import(fields: &stentor_transfer::TransferFormFields, notes: &mut Vec<String>) -> Self {
+        let mut config = Self::default();
+        for (name, values) in fields {
+            match FIELDS.iter().find(|(known, ..)| known == name) {
+                Some((.., value)) if value.set(&mut config, values).is_some() => {}
+                Some((.., value)) => notes.push(format!(
+                    "{name} keeps its default, because it only accepts {}",
+                    value.describe_allowed_values()
+                )),
+                None => notes.push(format!("the option {name} is not supported")),
+            }
+        }
+        if config.is_password_protected && config.password.is_empty() {
+            config.is_password_protected = false;
+            config.is_members_only = true;
+            notes.push("its password cannot be used, so the room is made members-only".to_owned());
+        }
+        config
+    }
+
+    /// Occupants that the room admits. Owners and admins may exceed this (7.2.9).
+    pub fn occupants_max(&self) -> usize {
+        self.occupants_max.unwrap_or(OCCUPANTS_MAX).min(OCCUPANTS_MAX)
+    }
+
+    /// The password that is needed to enter, if there is one.
+    pub fn password(&self) -> Option<&str> {
+        self.is_password_protected.then_some(&self.password)
+    }
+
+    /// True if this password allows somebody to enter. The time of the check reveals nothing about the right
+    /// password.
+    pub fn accepts_password(&self, given: Option<&str>) -> bool {
+        let given = given.unwrap_or_default().as_bytes();
+        self.password().is_none_or(|needed| needed.as_bytes().ct_eq(given).into())
+    }
+
+    /// The features that describe the kind of room (6.4, 15.3).
+    pub fn features(&self) -> [&'static str; 6] {
+        let one = |is: bool, yes, no| if is { yes } else { no };
+        [
+            one(self.is_password_protected, "muc_passwordprotected", "muc_unsecured"),
+            one(self.is_public, "muc_public", "muc_hidden"),
+            one(self.is_persistent, "muc_persistent", "muc_temporary"),
+            one(self.is_members_only, "muc_membersonly", "muc_open"),
+            one(self.is_moderated, "muc_moderated", "muc_unmoderated"),
+            one(self.is_non_anonymous, "muc_nonanonymous", "muc_semianonymous"),
+        ]
+    }
+}
+
+#[cfg(test)]
+#[path = "config_tests.rs"]
+mod tests;

@@ -1,0 +1,28 @@
+//! The settings, ranks and stored records of a room, as far as others need them: operations and scripts check settings,
+//! and accounts read a room's name and log. The room's behaviour is in the crate `rooms`.
+
+mod admission;
+mod affiliations;
+mod config;
+mod defaults;
+mod listing;
+mod message;
+mod privileges;
+mod records;
+pub mod search_terms;
+mod stored_name;
+
+pub use admission::JoinTerms;
+pub use affiliations::{AffiliationRecord, affiliation_query, is_room_member};
+pub use config::{
+    HISTORY_MAX, NODE_FIELD, NODE_FIELD_LEVEL, OWN_FIELDS, PrivateMessagePolicy, RoomConfig, RoomConfigField,
+    VISIBLE_LIMIT,
+};
+pub use defaults::{apply_changes, check_room_settings, default_config, room_defaults};
+pub use listing::{RANKED, RoomListing, localpart, rank};
+pub use message::{RoomMessage, is_subject, with_stanza_id};
+pub use privileges::{
+    OccupantPrivileges, OccupantRole, RoomAffiliation, check_affiliation_change, check_role_change,
+};
+pub use records::{SUBSCRIBER_PREFIX, collection};
+pub use stored_name::{name_query, parse_name};

@@ -1,0 +1,14 @@
+//! Helpers with which all kinds of entity keep their state, in memory and in the store.
+
+pub mod lazy_box;
+mod listener_support;
+mod parked;
+mod pending_queries;
+pub mod stored;
+
+pub use listener_support::{
+    FilterVerdict, ListenerEffects, ListenerRecoverFn, ListenerStates, READS_MAX, matches_record_name,
+    split_timer_token,
+};
+pub use parked::{ParkedClient, ParkedStanzas, ROOM_HOLD_MAX};
+pub use pending_queries::PendingQueries;

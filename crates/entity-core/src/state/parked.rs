@@ -1,0 +1,340 @@
+//! Parked stanzas wait, undecided and unconfirmed, while a listener makes an external request. Later stanzas of the
+//! same sender are queued behind them.
+//!
+//! A local room is not one sender. Its stanzas pass a parked private message or invitation, until one is from that
+//! message's author. That one is held, and so are the room's later stanzas, because the room's order must be kept too. So
+//! that a slow listener cannot silence the room, the hold ends after [`ROOM_HOLD_MAX`].
+
+use super::FilterVerdict;
+use crate::Hosts;
+use crate::lazy_box::{ConstEmpty, LazyBox};
+use crate::protocol::InternalElement;
+use crate::protocol::rooms::MessageAuthor;
+use std::collections::VecDeque;
+use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
+
+/// Stanzas of one other sender that wait behind its first, in addition to as many as its outbox can have. So none of its
+/// reliable messages is declined, which would let a later stanza overtake it. Those of a client are limited by its
+/// session's window.
+const EXTRA_FOLLOWERS_MAX: usize = 1_024;
+/// Bytes of waiting stanzas, of all senders together. Further ones are declined, and a sender that keeps them retries.
+const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// Milliseconds for which the stanzas of local rooms are held behind private messages.
+pub const ROOM_HOLD_MAX: u64 = 3_000;
+
+/// A client of the account whose stanzas wait.
+#[derive(Clone, Copy, Debug)]
+pub struct ParkedClient {
+    pub session: SessionKey,
+    pub attachment: u64,
+    pub is_managed: bool,
+    /// True if its stream can be resumed. Then the client sends again what waits here.
+    pub is_resumable: bool,
+}
+
+/// The events of one sender, in order.
+#[derive(Debug)]
+pub struct ParkedQueue {
+    /// The sender of the first stanza.
+    from: Jid,
+    pub client: Option<ParkedClient>,
+    pub events: VecDeque<EntityEvent>,
+    bytes: usize,
+    /// True if stanzas of a local room are held here.
+    holds_room: bool,
+}
+
+/// The queues of an entity, one for each sender. Listeners limit their number by limiting their own requests.
+#[derive(Debug, Default)]
+pub struct ParkedStanzas {
+    queues: Vec<ParkedQueue>,
+    /// When the hold of rooms' stanzas ends, on the monotonic clock. It is not part of a queue, because each further
+    /// private message starts a new one.
+    room_hold_until: Option<u64>,
+}
+
+impl ConstEmpty for ParkedStanzas {
+    const EMPTY: &'static Self = &Self { queues: Vec::new(), room_hold_until: None };
+}
+
+fn stanza_of(event: &EntityEvent) -> Option<&Stanza> {
+    match event {
+        EntityEvent::Relay(stanza) => Some(stanza),
+        EntityEvent::Forward(forward) => Some(&forward.stanza),
+        EntityEvent::Command(_, EntityCommand::Deliver(delivery)) => Some(&delivery.stanza),
+        _ => None,
+    }
+}
+
+/// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
+/// whoever has sent it. If it were declined, the whole stream would pause until its retransmission.
+fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
+    matches!((later, earlier), (EntityEvent::Command(_, EntityCommand::Deliver(later)), EntityEvent::Command(_, EntityCommand::Deliver(earlier)))
+        if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
+}
+
+/// True for a stanza from a local room to its occupants.
+fn is_from_local_room(event: &EntityEvent, hosts: &Hosts) -> bool {
+    let EntityEvent::Relay(stanza) = event else { return false };
+    let is_private = |from: &Jid| {
+        !from.is_bare()
+            && stanza.kind() == StanzaKind::Message
+            && matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal)
+    };
+    stanza.from().is_some_and(|from| hosts.is_room_service(from.domain()) && !is_private(from))
+}
+
+/// True if two stanzas of a room are from one occupant, or the room has sent the later one for the earlier one's author.
+fn has_same_author(earlier: &Stanza, later: &Stanza) -> bool {
+    if !later.from().is_some_and(Jid::is_bare) {
+        return earlier.from() == later.from();
+    }
+    let author_of = |stanza: &Stanza| MessageAuthor::from_stanza(stanza).map(|author| author.jid);
+    author_of(later).is_some_and(|author| author_of(earlier) == Some(author))
+}
+
+/// Declines a stanza as a full mailbox does. Accounts and rooms resend presence after that error.
+fn reject(event: EntityEvent, hosts: &Hosts, effects: &mut Effects) {
+    match event {
+        EntityEvent::Relay(stanza) => hosts.reject(&stanza, StanzaCondition::ResourceConstraint, effects),
+        event => hosts.reject_unavailable(event, effects),
+    }
+}
+
+impl ParkedQueue {
+    /// True for a reliable message that is not newer than the last one of its sender in this queue. Its sender keeps
+    /// retransmitting it until it is confirmed, so the copy is not needed.
+    fn is_retransmission(&self, event: &EntityEvent) -> bool {
+        let EntityEvent::Forward(forward) = event else { return false };
+        let last_id = self.events.iter().rev().find_map(|queued| match queued {
+            EntityEvent::Forward(queued) if queued.name.sender == forward.name.sender => Some(queued.name.id),
+            _ => None,
+        });
+        last_id.is_some_and(|last_id| forward.name.id <= last_id)
+    }
+
+    /// True if a stanza of a local room has to wait here.
+    fn must_hold(&self, stanza: &Stanza) -> bool {
+        let is_by_author = |earlier: &Stanza| has_same_author(earlier, stanza);
+        self.client.is_none()
+            && stanza.from().is_some_and(|from| from.bare() == self.from.bare())
+            && (self.holds_room || self.events.iter().filter_map(stanza_of).any(is_by_author))
+    }
+
+    fn is_full(&self, hosts: &Hosts) -> bool {
+        self.events.len() > hosts.limits.outbox_max + EXTRA_FOLLOWERS_MAX || self.bytes > FOLLOWERS_BYTES_MAX
+    }
+
+    fn push(&mut self, event: EntityEvent) {
+        self.bytes += stanza_of(&event).map_or(0, Stanza::size);
+        self.events.push_back(event);
+    }
+
+    /// Moves the held stanzas of a room to `released`. The first event is the one that waits for the listener.
+    fn release_room(&mut self, hosts: &Hosts, released: &mut Vec<Stanza>) {
+        if !std::mem::take(&mut self.holds_room) {
+            return;
+        }
+        let followers = self.events.split_off(1);
+        self.bytes = 0;
+        for event in followers {
+            let is_held = is_from_local_room(&event, hosts);
+            match event {
+                EntityEvent::Relay(stanza) if is_held => released.push(stanza),
+                event => self.push(event),
+            }
+        }
+    }
+
+    fn accepts(&self, event: &EntityEvent) -> bool {
+        use FromSession::{AckRequest, Detached, EnableManagement, HandledLocally, Inbound};
+        match (self.client, event) {
+            (Some(client), EntityEvent::Session(session, event)) if client.session == *session => match event
+            {
+                Inbound { .. } | HandledLocally { .. } | EnableManagement { .. } | AckRequest { .. } => true,
+                Detached { resumable, .. } => !(client.is_resumable && *resumable),
+                _ => false,
+            },
+            (Some(_), _) => false,
+            (None, _) => {
+                stanza_of(event).and_then(Stanza::from).is_some_and(|from| from.bare() == self.from.bare())
+                    || self.events.iter().any(|earlier| is_next_in_stream(event, earlier))
+            }
+        }
+    }
+}
+
+impl ParkedStanzas {
+    /// The number of senders that wait.
+    pub fn len(&self) -> usize {
+        self.queues.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Starts a queue with a stanza of somebody else. It counts as relayed, unless [`Self::wrap_last`] follows.
+    pub fn park(&mut self, stanza: &Stanza) {
+        let Some(from) = stanza.from() else { return };
+        self.queues.push(ParkedQueue {
+            from: from.clone(),
+            client: None,
+            events: [EntityEvent::Relay(stanza.clone())].into(),
+            bytes: 0,
+            holds_room: false,
+        });
+    }
+
+    /// Wraps the stanza that has just started a queue in the event by which it was received.
+    pub fn wrap_last(&mut self, wrap: impl FnOnce(Stanza) -> EntityEvent) {
+        if let Some(queue) = self.queues.last_mut()
+            && let Some(EntityEvent::Relay(stanza)) = queue.events.pop_front()
+        {
+            queue.events.push_front(wrap(stanza));
+        }
+    }
+
+    /// Starts a queue with the stanza that has this number in a client's stream.
+    pub fn park_for_client(&mut self, client: ParkedClient, first: u64, stanza: Stanza) {
+        let Some(from) = stanza.from().cloned() else { return };
+        let inbound = FromSession::Inbound { attachment: client.attachment, first, stanzas: vec![stanza] };
+        self.park_session_event(client, from, inbound);
+    }
+
+    /// Starts a queue with an event of the session of the client `from`.
+    pub fn park_session_event(&mut self, client: ParkedClient, from: Jid, event: FromSession) {
+        let events = [EntityEvent::Session(client.session, event)].into();
+        self.queues.push(ParkedQueue { from, client: Some(client), events, bytes: 0, holds_room: false });
+    }
+
+    /// Adds what a client has sent behind the stanza that waits, if one does.
+    pub fn append_for_client(&mut self, attachment: u64, events: impl IntoIterator<Item = FromSession>) {
+        for queue in &mut self.queues {
+            if let Some(client) = queue.client.filter(|client| client.attachment == attachment) {
+                queue
+                    .events
+                    .extend(events.into_iter().map(|event| EntityEvent::Session(client.session, event)));
+                return;
+            }
+        }
+    }
+
+    /// Returns the event, unless an earlier one of its sender waits.
+    pub fn pass_or_park(
+        &mut self,
+        event: EntityEvent,
+        hosts: &Hosts,
+        effects: &mut Effects,
+    ) -> Option<EntityEvent> {
+        let bytes = self.queues.iter().map(|queue| queue.bytes).sum::<usize>();
+        if is_from_local_room(&event, hosts) {
+            return Some(event);
+        }
+        let Some(queue) = self.queues.iter_mut().find(|queue| queue.accepts(&event)) else {
+            return Some(event);
+        };
+        if queue.is_retransmission(&event) {
+            return None;
+        }
+        if queue.client.is_none() && (queue.is_full(hosts) || bytes > FOLLOWERS_BYTES_MAX) {
+            reject(event, hosts, effects);
+        } else {
+            queue.push(event);
+        }
+        None
+    }
+
+    /// Returns the event, unless it is a local room's stanza that would overtake its author's private message, or an
+    /// earlier stanza of the room.
+    pub fn pass_or_hold(&mut self, event: EntityEvent, hosts: &Hosts) -> Option<EntityEvent> {
+        if !is_from_local_room(&event, hosts) {
+            return Some(event);
+        }
+        let stanza = stanza_of(&event);
+        let queue = self.queues.iter_mut().find(|queue| stanza.is_some_and(|stanza| queue.must_hold(stanza)));
+        let Some(queue) = queue else { return Some(event) };
+        queue.holds_room = true;
+        queue.push(event);
+        None
+    }
+
+    /// Starts the time of a new hold, or forgets that of a finished one. Returns true if it has started.
+    pub fn update_room_hold(&mut self, now: Now) -> bool {
+        let is_holding = self.queues.iter().any(|queue| queue.holds_room);
+        let is_new = is_holding && self.room_hold_until.is_none();
+        if is_new {
+            self.room_hold_until = Some(now.monotonic + ROOM_HOLD_MAX);
+        } else if !is_holding {
+            self.room_hold_until = None;
+        }
+        is_new
+    }
+
+    /// Removes and returns the stanzas of rooms that were held too long, or that fill their queue.
+    pub fn release_overdue(&mut self, now: Now, hosts: &Hosts) -> Vec<Stanza> {
+        let is_overdue = self.room_hold_until.is_some_and(|until| until <= now.monotonic);
+        let mut released = Vec::new();
+        for queue in self.queues.iter_mut().filter(|queue| is_overdue || queue.is_full(hosts)) {
+            queue.release_room(hosts, &mut released);
+        }
+        released
+    }
+
+    /// The sender of each queue.
+    pub fn senders(&self) -> Vec<Jid> {
+        self.queues.iter().map(|queue| queue.from.clone()).collect()
+    }
+
+    /// Removes and returns the queue of this sender.
+    pub fn release(&mut self, sender: &Jid) -> Option<ParkedQueue> {
+        self.queues.extract_if(.., |parked_queue| parked_queue.from == *sender).next()
+    }
+
+    /// Declines the stanzas of others, since the entity ends. Sessions hand over their own.
+    pub fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
+        let queues = self.queues.extract_if(.., |queue| queue.client.is_none());
+        for event in queues.flat_map(|queue| queue.events) {
+            reject(event, hosts, effects);
+        }
+    }
+}
+
+impl FilterVerdict {
+    /// True if the stanza of somebody else passes. If it has to wait, it is parked.
+    pub fn apply(self, stanza: &Stanza, parked: &mut LazyBox<ParkedStanzas>) -> Result<bool, StanzaError> {
+        match self {
+            Self::Pass | Self::Changed => return Ok(true),
+            Self::Reject(error) => return Err(error),
+            Self::Drop => {}
+            Self::Wait => parked.park(stanza),
+        }
+        Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use stentor_engine::{InboundDelivery, RequestId};
+
+    #[test]
+    fn next_stanza_of_a_stream_joins_the_parked_queue() {
+        let delivery = |sender: &str, stream, number, previous| {
+            let stanza = Stanza::parse(&format!("<message from='{sender}@far.example'/>")).unwrap();
+            EntityEvent::Command(
+                RequestId(0),
+                EntityCommand::Deliver(InboundDelivery { stream, number, previous, stanza }),
+            )
+        };
+        let from = Jid::parse("a@far.example").unwrap();
+        let events = [delivery("a", 1, 5, None)].into();
+        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0, holds_room: false };
+        assert!(parked_queue.accepts(&delivery("b", 1, 9, Some(5))));
+        assert!(
+            !parked_queue.accepts(&delivery("b", 2, 9, Some(5)))
+                && !parked_queue.accepts(&delivery("b", 1, 9, None))
+        );
+    }
+}

@@ -1,0 +1,211 @@
+//! The kinds of events, their JSON, and the stanza that carries one to a queue.
+
+use super::webhook_name;
+use crate::admin_tasks::truncate_text;
+use crate::protocol;
+use crate::protocol::InternalElement;
+use crate::protocol::operators::WebhookEventEnvelope;
+use crate::stanza::xep_0203_delay::timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use stentor_engine::EntityKey;
+use stentor_xmpp::{Jid, MessageType, Stanza};
+
+/// Maximum size of the text in one event, in bytes of JSON. Many web frameworks reject a body of more than 100 kB, and
+/// an event that is always rejected would block its queue.
+const TEXT_BYTES_MAX: usize = 48 * 1024;
+/// Maximum size in bytes of an id that a sender or a remote server has chosen.
+const ID_BYTES_MAX: usize = 1_024;
+
+/// The kind of an event that entities make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WebhookEventKind {
+    /// An account has a message that no connected client has taken.
+    MessageOffline,
+    /// An account has stored a message from somebody else.
+    MessageReceived,
+    /// An account has stored a message of its own.
+    MessageSent,
+    /// A room has stored a message.
+    RoomMessage,
+    /// Members of a room have missed a message.
+    RoomMessageOffline,
+    /// A room was opened.
+    RoomCreated,
+    /// A room has ended.
+    RoomDestroyed,
+    /// A node of a service has a new item.
+    ItemPublished,
+    /// A personal node has a new item.
+    PepPublished,
+    /// An account was created.
+    AccountCreated,
+    /// An account was disabled.
+    AccountDisabled,
+    /// An account was enabled again.
+    AccountEnabled,
+    /// An account was removed.
+    AccountRemoved,
+    /// A user has reported an address.
+    ReportCreated,
+    /// An action of a script, for the script's own queues. No webhook can name it.
+    ScriptAction,
+}
+
+impl WebhookEventKind {
+    /// All kinds, with their names in settings and events.
+    pub const NAMED: &[(&str, Self)] = &[
+        ("message.offline", Self::MessageOffline),
+        ("message.received", Self::MessageReceived),
+        ("message.sent", Self::MessageSent),
+        ("room.message", Self::RoomMessage),
+        ("room.message.offline", Self::RoomMessageOffline),
+        ("room.created", Self::RoomCreated),
+        ("room.destroyed", Self::RoomDestroyed),
+        ("item.published", Self::ItemPublished),
+        ("pep.published", Self::PepPublished),
+        ("account.created", Self::AccountCreated),
+        ("account.disabled", Self::AccountDisabled),
+        ("account.enabled", Self::AccountEnabled),
+        ("account.removed", Self::AccountRemoved),
+        ("report.created", Self::ReportCreated),
+    ];
+
+    /// Its name in settings and events.
+    pub fn name(self) -> &'static str {
+        Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("script.action", |(name, _)| name)
+    }
+
+    /// False for the kinds that ordinary chatting causes all the time. A webhook gets them only if it names them.
+    pub fn is_default(self) -> bool {
+        !matches!(self, Self::MessageReceived | Self::MessageSent | Self::RoomMessage | Self::PepPublished)
+    }
+}
+
+/// An event as its receiver gets it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookEvent {
+    /// 32 hexadecimal digits. A duplicate of the event has the same id.
+    pub id: String,
+    /// The name of its kind.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// When it happened, in the format of RFC 3339.
+    pub timestamp: String,
+    /// The host of its source. `None` for an event about the webhook itself.
+    pub domain: Option<String>,
+    /// The fields of its kind.
+    pub data: Value,
+}
+
+impl WebhookEvent {
+    /// Creates an event. `at` is in milliseconds since 1970 UTC. The id is a hash, which reveals nothing of `identity`.
+    pub fn new(kind: &str, identity: &str, at: u64, data: Value) -> Self {
+        let hash = Sha256::new().chain_update(kind).chain_update([0]).chain_update(identity).finalize();
+        let id = format!("{:.32}", data_encoding::HEXLOWER.encode(&hash));
+        Self { id, kind: kind.to_owned(), timestamp: timestamp(at), domain: None, data }
+    }
+
+    /// Creates the event that tells a receiver how many events were dropped.
+    pub(crate) fn dropped(identity: &str, at: u64, count: u64) -> Self {
+        Self::new("webhook.dropped", identity, at, json!({ "count": count }))
+    }
+
+    /// The message that carries it to a queue.
+    pub(crate) fn into_stanza(self, queue: &EntityKey) -> Stanza {
+        let message = Stanza::message(MessageType::Normal).with_to(queue.jid());
+        message.with(&WebhookEventEnvelope { event: Some(self) }.to_element())
+    }
+
+    /// Extracts the event from a message that carries one to a queue.
+    pub(super) fn from_stanza(message: &Stanza) -> Option<Self> {
+        WebhookEventEnvelope::from_stanza(message)?.event
+    }
+}
+
+/// The queue for which a stanza carries an event. No client can send that element.
+pub(crate) fn target_queue(stanza: &Stanza) -> Option<EntityKey> {
+    let to = stanza.to()?;
+    if !WebhookEventEnvelope::is_in(stanza) {
+        return None;
+    }
+    let queue = to.to_bare();
+    webhook_name(&queue).is_some().then_some(EntityKey::Service(queue))
+}
+
+/// User-written content. Only webhooks that are configured to receive text get it.
+#[derive(Clone, Copy, Debug)]
+pub enum EventText<'a> {
+    /// A message: its `body`, and the whole stanza as `xml`.
+    Message(&'a Stanza),
+    /// One field, with its name.
+    Field(&'static str, &'a str),
+}
+
+impl EventText<'_> {
+    /// Adds the text to the data of an event. If it is too long, this sets `is_text_too_long`, and adds only a
+    /// message's body, if that fits.
+    pub(crate) fn add_to(self, data: &mut Value) {
+        let mut text = match self {
+            Self::Field(name, text) => json!({ name: text }),
+            Self::Message(message) => {
+                let mut message = message.clone();
+                // This only fails for a request.
+                let _ = protocol::strip(&mut message);
+                let xml = message.to_bytes();
+                json!({ "body": message.child_text("body"), "xml": String::from_utf8_lossy(&xml) })
+            }
+        };
+        let fits = |value: &Value| value.to_string().len() <= TEXT_BYTES_MAX;
+        if !fits(&text) {
+            text = match text.get("body") {
+                Some(body) if body.is_string() && fits(body) => {
+                    json!({ "body": body, "is_text_too_long": true })
+                }
+                _ => json!({ "is_text_too_long": true }),
+            };
+        }
+        if let (Value::Object(data), Value::Object(text)) = (data, text) {
+            data.extend(text);
+        }
+    }
+}
+
+/// A change from which a source builds an event.
+#[derive(Debug)]
+pub struct EventDraft<'a> {
+    pub kind: WebhookEventKind,
+    /// The fields that every webhook gets.
+    pub data: Value,
+    pub text: Option<EventText<'a>>,
+    /// Identifies a change that its source may see twice. Both events then have the same id.
+    pub identity: Option<String>,
+    /// If set, only the queues with this name get the event, whichever kinds they subscribe to.
+    pub receiver: Option<String>,
+}
+
+impl<'a> EventDraft<'a> {
+    /// A change that its source sees once, without text.
+    pub fn new(kind: WebhookEventKind, data: Value) -> Self {
+        Self { kind, data, text: None, identity: None, receiver: None }
+    }
+
+    /// Attaches text to the draft.
+    pub fn with_text(self, text: EventText<'a>) -> Self {
+        Self { text: Some(text), ..self }
+    }
+}
+
+/// The fields of every event about a message, added to those in the object `more`.
+pub fn message_data(message: &Stanza, archive_id: Option<&str>, more: Value) -> Value {
+    let mut data = json!({
+        "from": message.from().map(Jid::as_str),
+        "message_id": message.id().map(|id| truncate_text(id, ID_BYTES_MAX)),
+        "archive_id": archive_id.map(|id| truncate_text(id, ID_BYTES_MAX)),
+    });
+    if let (Value::Object(data), Value::Object(more)) = (&mut data, more) {
+        data.extend(more);
+    }
+    data
+}

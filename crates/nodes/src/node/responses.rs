@@ -1,0 +1,80 @@
+//! Sends the node's responses, after its service has confirmed the [reports](stentor_entity_core::directory::HeldResponses) before
+//! them.
+
+use super::{ServiceNode, timer};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, Now};
+use stentor_entity_core::node_model::action_element;
+use stentor_entity_core::node_model::item::ItemRecord;
+use stentor_xmpp::{Jid, Stanza};
+
+/// Something that the node sends because of a request.
+#[derive(Debug)]
+pub(super) enum NodeResponse {
+    Iq(Stanza),
+    /// The last item, which must not overtake the response to a subscription.
+    LastItem {
+        id: Box<str>,
+        item: ItemRecord,
+        to: BTreeSet<Jid>,
+    },
+}
+
+impl NodeResponse {
+    fn size(&self) -> usize {
+        match self {
+            Self::Iq(stanza) => stanza.size(),
+            Self::LastItem { item, to, .. } => {
+                item.xml.len() + to.iter().map(|jid| jid.as_str().len()).sum::<usize>()
+            }
+        }
+    }
+}
+
+impl ServiceNode {
+    /// Sends the response to a request. A publication changes no list, so it does not wait while others subscribe.
+    pub(super) fn send_reply(&mut self, now: Now, request: &Stanza, reply: Stanza, effects: &mut Effects) {
+        if self.held_responses.last_report().is_some() && !is_publication(request) {
+            self.send_after_reports(now, NodeResponse::Iq(reply), effects);
+        } else {
+            self.hosts.send(reply, effects);
+        }
+    }
+
+    /// Sends a response as soon as no earlier report is unconfirmed.
+    pub(super) fn send_after_reports(&mut self, now: Now, response: NodeResponse, effects: &mut Effects) {
+        match self.held_responses.last_report() {
+            Some(report) => {
+                let bytes = response.size();
+                self.held_responses.hold(report, response, bytes);
+            }
+            None => self.send_now(now, response, effects),
+        }
+    }
+
+    /// Sends the responses whose reports were confirmed, or have timed out.
+    pub(super) fn release_responses(&mut self, now: Now, effects: &mut Effects) {
+        for response in self.held_responses.take_ready(now, &self.delivery, timer::REPORTS, effects) {
+            self.send_now(now, response, effects);
+        }
+    }
+
+    /// Sends all responses, because a retiring node gets no confirmations.
+    pub(super) fn flush_responses(&mut self, now: Now, effects: &mut Effects) {
+        for response in self.held_responses.take_all() {
+            self.send_now(now, response, effects);
+        }
+    }
+
+    fn send_now(&mut self, now: Now, response: NodeResponse, effects: &mut Effects) {
+        match response {
+            NodeResponse::Iq(stanza) => self.hosts.send(stanza, effects),
+            NodeResponse::LastItem { id, item, to } => self.deliver_last(now, &id, &item, to, effects),
+        }
+    }
+}
+
+fn is_publication(request: &Stanza) -> bool {
+    let Some(payload) = request.payload() else { return false };
+    action_element(&payload).is_some_and(|action| action.name() == "publish")
+}

@@ -1,0 +1,208 @@
+//! A room begins and ends subscriptions, and notifies their accounts.
+
+use super::room::RoomMucSubView;
+use crate::room::{RoomLifecycle, RoomSubscriber};
+use stentor_engine::{EntityKey, FormatLevel, LogId};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::subscriptions::{
+    RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
+    SubscriptionActor,
+};
+use stentor_entity_core::room_model::SUBSCRIBER_PREFIX;
+use stentor_entity_core::room_model::collection::ROOM;
+use stentor_entity_core::scripts::ScriptHook;
+use stentor_entity_core::stanza::limit;
+use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
+use stentor_entity_core::state::stored;
+use stentor_xml::ElementBuilder;
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns};
+
+/// Subscribers of one room.
+const SUBSCRIBERS_MAX: usize = 10_000;
+
+/// The notice to a person's clients when a subscription begins or ends. It is part of the message to the account,
+/// which passes it on only if it has accepted the subscription.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ChangeNotice {
+    /// Nothing. A client has asked for the change, or an import makes it.
+    None,
+    /// An event for apps. It follows a change of membership, which has its own notice.
+    Event,
+    /// An event with a text, which wakes phones.
+    Text,
+}
+
+impl RoomMucSubView<'_> {
+    /// Checks that the room can have this subscriber.
+    pub(super) fn check_subscriber(&self, user: &BareJid) -> Result<(), StanzaError> {
+        let refused = |text: String| StanzaError::new(StanzaCondition::NotAllowed).with_text(text);
+        self.hosts()
+            .level
+            .require(FormatLevel::V3, "A subscription")
+            .map_err(|error| refused(error.to_string()))?;
+        if user.local().is_none() || self.hosts().get(user.domain()).is_none() {
+            return Err(refused("Only accounts of this server can subscribe.".to_owned()));
+        }
+        match self.all.all().len() < SUBSCRIBERS_MAX || self.all.all().contains_key(user) {
+            true => Ok(()),
+            false => Err(limit::full("subscribers of a room", SUBSCRIBERS_MAX)),
+        }
+    }
+
+    /// Stores a new or changed subscriber, whose account learns of it by [`Self::send_subscription`].
+    pub(super) fn store_subscriber(&mut self, user: &BareJid, nick: String, nodes: u16) {
+        if self.all.all().is_empty() {
+            self.record_scripts();
+        }
+        let confirmed =
+            self.all.all().get(user).map_or(self.last_message(), |subscriber| subscriber.confirmed);
+        let subscriber = RoomSubscriber { person: user.to_string(), nick, nodes, confirmed };
+        self.out.put(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"), stored::encode(&subscriber));
+        self.all.insert(user.clone(), subscriber);
+    }
+
+    /// Sends a subscription to its account. If somebody else has asked for it, the account may decline it.
+    pub(super) fn send_subscription(&mut self, user: &BareJid, actor: Option<&Jid>, notice: ChangeNotice) {
+        let Some(RoomSubscriber { nick, nodes, .. }) = self.all.all().get(user).cloned() else { return };
+        let last = self.last_message().0;
+        let log = RoomLogRange { ids: self.ids().for_reader(), nodes, start: last, last, position: last };
+        let text = format!("You now get the messages of the room {}.", self.jid());
+        let mut message = self.change_notice(user, ("subscribe", &nick), notice, &text);
+        let room = self.jid().to_string();
+        message.push(&RoomSubscription { room, nick, is_over: false, log, gaps: Vec::new() }.to_element());
+        if let Some(actor) = actor
+            && actor.bare() != user.as_str()
+        {
+            message.push(&SubscriptionActor { jid: actor.clone() }.to_element());
+        }
+        self.post([(EntityKey::User(user.clone()), message)]);
+    }
+
+    /// Ends the subscriptions of these people. They still get the messages up to now, unless the room has ended.
+    pub(super) fn unsubscribe(&mut self, users: impl IntoIterator<Item = BareJid>, notice: ChangeNotice) {
+        let users: Vec<_> = users.into_iter().filter(|user| self.all.all().contains_key(user)).collect();
+        let ended: Vec<_> =
+            users.into_iter().filter_map(|user| Some((self.all.remove(&user)?, user))).collect();
+        if ended.is_empty() {
+            return;
+        }
+        let mut ends = self.take_unconfirmed_ends();
+        for (subscriber, user) in ended {
+            let last_readable = self.end_check(&user).unwrap_or(self.last_message());
+            let last = self.lifecycle().exists().then_some(last_readable);
+            self.out.delete(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"));
+            self.publish_subscriber("unsubscribe", &subscriber.nick);
+            let mut message = if last.is_none() && notice == ChangeNotice::Text {
+                self.end_notice(&user)
+            } else {
+                let text = format!("You no longer get the messages of the room {}.", self.jid());
+                self.change_notice(&user, ("unsubscribe", &subscriber.nick), notice, &text)
+            };
+            message.push(&RoomSubscriptionEnd { last }.to_element());
+            if let RoomLifecycle::Destroyed(tombstone) = self.lifecycle()
+                && (tombstone.reason.is_some() || tombstone.alternate.is_some())
+                && let Some(actor) = &tombstone.actor
+                && actor.bare() != user.as_str()
+            {
+                message.push(&SubscriptionActor { jid: actor.clone() }.to_element());
+            }
+            self.post([(EntityKey::User(user.clone()), message)]);
+            ends.insert(user, self.delivery().tail());
+        }
+        self.unconfirmed_ends = ends;
+    }
+
+    /// Ends all subscriptions.
+    pub(super) fn unsubscribe_all(&mut self, notice: ChangeNotice) {
+        let users: Vec<_> = self.all.all().keys().cloned().collect();
+        self.unsubscribe(users, notice);
+    }
+
+    /// Ends the subscriptions of those who have no access any more.
+    pub(super) fn unsubscribe_excluded(&mut self) {
+        let users: Vec<_> =
+            self.all.all().keys().filter(|user| self.check_access(user).is_err()).cloned().collect();
+        self.unsubscribe(users, ChangeNotice::Text);
+    }
+
+    /// A message to an account, with the notice for its clients.
+    fn change_notice(
+        &self,
+        user: &BareJid,
+        (change, nick): (&str, &str),
+        notice: ChangeNotice,
+        text: &str,
+    ) -> Stanza {
+        let element =
+            ElementBuilder::new(change, ns::MUCSUB).attr("jid", user.as_str()).attr("nick", nick).build();
+        let event = mucsub::event_element(MucSubNode::Subscribers, None, &element);
+        match notice {
+            ChangeNotice::None => Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user),
+            ChangeNotice::Event => self.stored_notice(user, &event, None),
+            ChangeNotice::Text => self.stored_notice(user, &event, Some(text)),
+        }
+    }
+
+    /// Lets changed scripts decide about each subscriber. An occupant is asked at each visit, but a subscription lasts.
+    pub(super) fn recheck_if_scripts_changed(&mut self) {
+        let are_changed = self.record_scripts() && self.needs_claims();
+        // The previous entity of the room was lost during a check.
+        let interrupted = if self.unchecked.is_empty() { self.progress.unchecked_after } else { None };
+        if (!are_changed && interrupted.is_none()) || self.all.all().is_empty() {
+            return;
+        }
+        let last = interrupted.map_or(self.last_message(), LogId);
+        self.progress.unchecked_after.get_or_insert(last.0);
+        self.put_progress();
+        for user in self.all.all().keys().cloned().collect::<Vec<_>>() {
+            self.request_claims(&user, &SubscriberCheck {}.to_element());
+            self.unchecked.entry(user).or_insert(last);
+        }
+    }
+
+    /// Stops holding messages back from a subscriber. Returns the last one before that began, if it had.
+    fn end_check(&mut self, user: &BareJid) -> Option<LogId> {
+        let last = self.unchecked.remove(user)?;
+        if self.unchecked.is_empty() {
+            self.progress.unchecked_after = None;
+            if self.lifecycle().exists() {
+                self.put_progress();
+            }
+        }
+        Some(last)
+    }
+
+    /// Stores which scripts decide about access. Returns true if they have changed.
+    fn record_scripts(&mut self) -> bool {
+        if self.hosts().level < FormatLevel::V4 {
+            return false;
+        }
+        let scripts = self.hosts().scripts_for(ScriptHook::RoomEnter, self.jid().domain());
+        let digests: Vec<_> = scripts.map(|script| script.digest.clone()).collect();
+        if digests == self.progress.scripts {
+            return false;
+        }
+        self.progress.scripts = digests;
+        self.put_progress();
+        true
+    }
+
+    /// Ends a subscription if the scripts refuse the person with these claims. A script that fails ends none.
+    pub(super) fn recheck_subscriber(&mut self, user: BareJid, claims: &Stanza) {
+        if !self.all.all().contains_key(&user) {
+            return;
+        }
+        let Some(verdict) = self.authorize_person(&user, claims) else { return };
+        if verdict.is_err_and(|error| error.kind != StanzaErrorType::Wait) {
+            self.unsubscribe([user], ChangeNotice::Text);
+            return;
+        }
+        let last = self.last_message();
+        let has_missed = self.end_check(&user).is_some_and(|notified| notified < last);
+        // The notice must not overtake the end of an earlier subscription. The next poll takes its place.
+        if has_missed && !self.unconfirmed_ends.contains_key(&user) {
+            let notice = RoomLogTailNotice { id: last }.to_message(self.jid(), &user);
+            self.out.relay(EntityKey::User(user), notice);
+        }
+    }
+}

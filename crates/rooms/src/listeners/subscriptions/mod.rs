@@ -1,0 +1,10 @@
+//! The room's side of subscribers: people who get its messages without being in it. The room stores who they are, and
+//! their accounts read its log. [Decision 0042](../../../../../docs/decisions/0042-subscribers.md) has the reasons.
+
+mod changes;
+mod members;
+mod requests;
+mod room;
+mod transfer;
+
+pub(crate) use room::RoomMucSub;

@@ -1,0 +1,295 @@
+//! The room's side: it stores the subscribers, and notifies their accounts of each message. A notice may be lost. So a
+//! while later, the room polls each account with the end of its log, until the account has confirmed that.
+
+use super::changes::ChangeNotice;
+use super::transfer;
+use crate::room::{RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::{EntityKey, LogId};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::subscriptions::{
+    DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
+    RoomLogTailNotice, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
+};
+use stentor_entity_core::room_model::collection::ROOM;
+use stentor_entity_core::room_model::{RoomAffiliation, SUBSCRIBER_PREFIX};
+use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
+use stentor_entity_core::stanza::response::IqResult;
+use stentor_entity_core::stanza::xep_0045_status::{absent, with_codes};
+use stentor_entity_core::state::{ListenerRecoverFn, stored};
+use stentor_entity_core::transfer::{ExportStage, ImportResult};
+use stentor_transfer::TransferRecord;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
+
+/// The record of [`MucSubProgress`].
+const PROGRESS_RECORD: &str = "subscribers";
+/// Milliseconds between two polls of an account. Each poll costs it one write, for all messages of that time.
+const POLL_INTERVAL: u64 = 5_000;
+
+/// The subscribers of a room.
+#[derive(Default)]
+pub(crate) struct RoomMucSub {
+    pub(super) all: RoomSubscribers,
+    pub(super) progress: MucSubProgress,
+    /// The subscribers about whom changed scripts have not decided yet, each with the last message before the change.
+    /// They are sent nothing meanwhile.
+    pub(super) unchecked: BTreeMap<BareJid, LogId>,
+    /// The accounts that may not know yet that a subscription has ended, each with the outbox entry that tells them.
+    pub(super) unconfirmed_ends: BTreeMap<BareJid, LogId>,
+    is_polling: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct MucSubProgress {
+    /// All accounts were notified of the messages up to here.
+    told: u64,
+    /// True if the setting that subscribes members was applied to the members of that moment.
+    pub has_members: bool,
+    /// The digests of the scripts that have admitted the subscribers. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<String>,
+    /// The last message before those scripts, until they have decided about all subscribers. It needs format level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked_after: Option<u64>,
+}
+
+pub(super) type RoomMucSubView<'a> = RoomView<'a, RoomMucSub>;
+
+impl RoomListener for RoomMucSub {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (PROGRESS_RECORD, |state, record| state.progress = stored::decode(record).unwrap_or_default()),
+        (SUBSCRIBER_PREFIX, |state, record| {
+            let read = stored::decode::<RoomSubscriber>(record)
+                .map(|subscriber| (BareJid::parse(&subscriber.person), subscriber));
+            if let Some((Ok(user), subscriber)) = read {
+                state.all.insert(user, subscriber);
+            }
+        }),
+    ];
+    const EXPORTED: &[ExportStage] = &[ExportStage::Records(ROOM, transfer::export)];
+    /// The subscriptions end only after their accounts were notified.
+    const OUTLIVES_ROOM: bool = true;
+
+    fn on_fact(room: &mut RoomMucSubView<'_>, fact: RoomFact<'_>) {
+        match fact {
+            RoomFact::Loaded => {
+                room.recover_unconfirmed_ends();
+                room.apply_auto_subscribe(None, true);
+                if room.lifecycle().exists()
+                    && !room.all.all().is_empty()
+                    && room.last_message().0 != room.progress.told
+                {
+                    room.schedule_poll(0);
+                }
+            }
+            RoomFact::Changed if !room.lifecycle().exists() => {
+                room.unsubscribe_all(ChangeNotice::Text);
+                room.apply_auto_subscribe(None, true);
+            }
+            RoomFact::Opened => room.on_opened(),
+            RoomFact::Configured { codes, actor } => {
+                room.apply_auto_subscribe(actor, true);
+                if !codes.is_empty() {
+                    let x = with_codes(ElementBuilder::new("x", ns::MUC_USER), codes);
+                    room.publish_notice(MucSubNode::Config, x, |_| true);
+                }
+            }
+            RoomFact::Affiliated { user, before, actor } => {
+                room.follow_affiliation(user, before, actor);
+                room.publish_affiliation(user, before);
+            }
+            _ if room.all.all().is_empty() => {}
+            RoomFact::Changed => room.unsubscribe_excluded(),
+            RoomFact::RulesChanged => {
+                room.unsubscribe_excluded();
+                room.recheck_if_scripts_changed();
+            }
+            RoomFact::Kicked(user) => room.unsubscribe([user.clone()], ChangeNotice::Text),
+            RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
+            RoomFact::Logged { by, said } => {
+                let position = RoomLogPosition { after: said.after, id: said.id, by: by.clone() };
+                room.send_logged(said.stanza.clone().with(&position.to_element()));
+                room.schedule_poll(POLL_INTERVAL);
+            }
+            RoomFact::TransientSent(message) => {
+                room.publish(MucSubNode::for_message(message), || mucsub::payload(message), |_| true)
+            }
+            RoomFact::PresenceChanged(nicks) => {
+                for nick in nicks.iter() {
+                    room.publish_presence(nick);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn intercept(room: &mut RoomMucSubView<'_>, stanza: &Stanza) -> bool {
+        if stanza.kind() == StanzaKind::Iq {
+            return room.handle_request(stanza);
+        }
+        let Some(user) = stanza.child_in(NS).and(stanza.from()).map(Jid::to_bare) else { return false };
+        if let Some(RoomLogTailAck { id }) = RoomLogTailAck::from_stanza(stanza)
+            && !room.all.all().is_empty()
+        {
+            room.all.confirm(&user, id);
+        } else if DeclineSubscription::is_in(stanza) {
+            room.unsubscribe([user], ChangeNotice::None);
+        } else if SubscriberCheck::is_in(stanza) {
+            room.recheck_subscriber(user, stanza);
+        } else if let Some(pending) = PendingMember::from_stanza(stanza) {
+            room.resume_member(&user, &pending, stanza);
+        } else if let Some(pending) = PendingSubscription::from_stanza(stanza) {
+            room.resume_subscribe(&pending, stanza);
+        }
+        true
+    }
+
+    /// Responds to the operator, whose requests are commands and are not intercepted.
+    fn handle_iq(room: &mut RoomMucSubView<'_>, request: RoomRequest<'_>) -> Option<IqResult> {
+        let RoomRequest { stanza, from, payload, .. } = request;
+        (payload.namespace() == ns::MUCSUB).then(|| room.respond(stanza, from, payload))
+    }
+
+    fn import(room: &mut RoomMucSubView<'_>, record: &TransferRecord) -> Option<ImportResult> {
+        let TransferRecord::RoomSubscriber { jid, nick, nodes } = record else { return None };
+        Some(room.import_subscriber(jid, nick, nodes))
+    }
+
+    fn on_timer(room: &mut RoomMucSubView<'_>, _: u64) {
+        room.is_polling = false;
+        let last = room.last_message();
+        let told = LogId(room.progress.told);
+        // A closed domain's room polls too, since nothing would load it when the domain is opened again.
+        if room.all.all().is_empty() {
+            return;
+        }
+        if room.all.all().values().all(|subscriber| subscriber.confirmed.max(told) >= last) {
+            room.progress.told = last.0;
+            room.put_progress();
+            return;
+        }
+        // An account that has not got its subscription yet would decline it.
+        let awaited: BTreeSet<EntityKey> =
+            room.delivery().outbox_entries().map(|entry| entry.target.clone()).collect();
+        let query = RoomLogTailNotice { id: last }.to_message(room.jid(), room.jid());
+        room.send_all(query, |user, subscriber| {
+            subscriber.confirmed < last && !awaited.contains(&EntityKey::User(user.clone()))
+        });
+        room.schedule_poll(POLL_INTERVAL);
+    }
+
+    fn subscribers(&self) -> Option<&RoomSubscribers> {
+        Some(&self.all)
+    }
+
+    fn is_idle(&self) -> bool {
+        !self.is_polling
+    }
+}
+
+impl RoomMucSubView<'_> {
+    fn schedule_poll(&mut self, milliseconds: u64) {
+        if !std::mem::replace(&mut self.is_polling, true) {
+            self.out.set_timer(milliseconds, 0);
+        }
+    }
+
+    pub(super) fn put_progress(&mut self) {
+        let record = stored::encode(&self.progress);
+        self.out.put(ROOM, PROGRESS_RECORD, record);
+    }
+
+    /// Restores [`RoomMucSub::unconfirmed_ends`] from the outbox.
+    fn recover_unconfirmed_ends(&mut self) {
+        let entries = self.delivery().outbox_entries();
+        let ends: BTreeMap<BareJid, LogId> = entries
+            .filter(|entry| RoomSubscriptionEnd::is_in(entry.stanza))
+            .map(|entry| (entry.target.jid().clone(), entry.id))
+            .collect();
+        if !ends.is_empty() {
+            self.unconfirmed_ends = ends;
+        }
+    }
+
+    /// Removes [`RoomMucSub::unconfirmed_ends`], and returns those that are still unconfirmed.
+    pub(super) fn take_unconfirmed_ends(&mut self) -> BTreeMap<BareJid, LogId> {
+        let mut ends = std::mem::take(&mut self.unconfirmed_ends);
+        ends.retain(|_, id| self.delivery().outbox_entry(*id).is_some());
+        ends
+    }
+
+    /// Sends the notice of a new message. It must not overtake the end of an earlier subscription, because the account
+    /// would then read the messages between the two subscriptions. Such an account learns of the message by a poll.
+    fn send_logged(&mut self, notice: Stanza) {
+        let ends = self.take_unconfirmed_ends();
+        self.send_all(notice, |user, _| !ends.contains_key(user));
+        self.unconfirmed_ends = ends;
+    }
+
+    /// Sends a stanza to the accounts that `predicate` selects. The copies for one cluster member become one frame.
+    fn send_all(&mut self, mut stanza: Stanza, predicate: impl Fn(&BareJid, &RoomSubscriber) -> bool) {
+        let (state, out) = self.split();
+        for (user, subscriber) in state.all.all() {
+            if !predicate(user, subscriber) || state.unchecked.contains_key(user) {
+                continue;
+            }
+            stanza.set_to(Some(user.to_jid()));
+            out.relay(EntityKey::User(user.clone()), stanza.clone());
+        }
+    }
+
+    /// Sends an event that is not stored to the subscribers of its node.
+    fn publish(
+        &mut self,
+        node: MucSubNode,
+        payload: impl FnOnce() -> Option<Element>,
+        predicate: impl Fn(&BareJid) -> bool,
+    ) {
+        if let Some(payload) =
+            self.all.all().values().any(|subscriber| node.is_in(subscriber.nodes)).then(payload).flatten()
+        {
+            let event =
+                mucsub::event(self.jid(), node, None, &payload).with(&TransientEventMarker {}.to_element());
+            self.send_all(event, |user, subscriber| node.is_in(subscriber.nodes) && predicate(user));
+        }
+    }
+
+    fn publish_presence(&mut self, nick: &str) {
+        let presence = match self.occupants().get(nick).filter(|occupant| occupant.is_visible) {
+            Some(occupant) => Some(self.presence_of(occupant)),
+            None => self.jid().with_resource(nick).ok().map(|address| {
+                Stanza::presence(PresenceType::Unavailable).with_from(&address).with(&absent().build())
+            }),
+        };
+        self.publish(MucSubNode::Presence, || mucsub::payload(&presence?), |_| true);
+    }
+
+    /// Publishes a message of the room itself with this element.
+    fn publish_notice(&mut self, node: MucSubNode, x: ElementBuilder, predicate: impl Fn(&BareJid) -> bool) {
+        let kind = if node == MucSubNode::Config { MessageType::Groupchat } else { MessageType::Normal };
+        let message = Stanza::message(kind).with_from(self.jid()).with(&x.build());
+        self.publish(node, || mucsub::payload(&message), predicate);
+    }
+
+    /// Notifies the subscribers that one has subscribed or unsubscribed.
+    pub(super) fn publish_subscriber(&mut self, change: &str, nick: &str) {
+        let element = || Some(ElementBuilder::new(change, ns::MUCSUB).attr("nick", nick).build());
+        self.publish(MucSubNode::Subscribers, element, |_| true);
+    }
+
+    fn publish_affiliation(&mut self, user: &BareJid, before: RoomAffiliation) {
+        let affiliation = self.affiliations().accepted(user);
+        if before == affiliation || self.all.all().is_empty() {
+            return;
+        }
+        let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin].into_iter();
+        let admins: BTreeSet<_> =
+            ranks.flat_map(|rank| self.affiliations().list(rank)).map(|entry| entry.0.clone()).collect();
+        let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        let x = item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
+        let is_open = self.config().is_non_anonymous;
+        self.publish_notice(MucSubNode::Affiliations, x.close(), |reader| is_open || admins.contains(reader));
+    }
+}

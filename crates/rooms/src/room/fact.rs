@@ -1,0 +1,49 @@
+//! The facts that a room emits to its listeners.
+
+use stentor_engine::LogId;
+use stentor_entity_core::room_model::{RoomAffiliation, RoomMessage};
+use stentor_entity_core::webhooks::EventDraft;
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
+
+/// Something that has happened in a room.
+#[derive(Clone, Copy)]
+pub(crate) enum RoomFact<'a> {
+    /// The room was loaded, with its occupants.
+    Loaded,
+    /// Others may enter from now on.
+    Opened,
+    /// A room that was open has ended.
+    Ended,
+    /// The room is open with this configuration, or does not exist any more.
+    Changed,
+    /// The occupants were notified of new settings, with these status codes. `actor` has asked for them.
+    Configured { codes: &'a [u16], actor: Option<&'a Jid> },
+    /// The bans, block lists or scripts of the server may have changed.
+    RulesChanged,
+    /// The affiliations of an earlier import are about to be deleted.
+    ImportDiscarded,
+    /// A moderator has kicked this person, or an operator has banned them from the server.
+    Kicked(&'a BareJid),
+    /// This client has entered, and has got the subject.
+    Entered(&'a FullJid),
+    /// The presence of these nicknames has changed in this event.
+    PresenceChanged(&'a [Box<str>]),
+    /// The affiliation of this person, or domain, was set. Somebody who was only invited had none before.
+    Affiliated { user: &'a BareJid, before: RoomAffiliation, actor: Option<&'a Jid> },
+    /// A request has ended this person's affiliation or ban.
+    Unaffiliated(&'a BareJid),
+    /// A message of any kind was appended to the log, and sent.
+    Logged { by: &'a BareJid, said: &'a RoomMessage },
+    /// A message for all occupants was sent, and is not stored.
+    TransientSent(&'a Stanza),
+    /// A message that people read, or a subject, was stored and sent. It has this id, if it is archived.
+    Stored { by: &'a BareJid, message: &'a Stanza, archive_id: Option<&'a str> },
+    /// A message of an occupant or a backend was handled.
+    MessageHandled(&'a Stanza),
+    /// This message was retracted, or deleted by an operator. It has its stored form, with the annotations.
+    Retracted { id: LogId, message: &'a Stanza },
+    /// A listener has made an event of a change.
+    EventEmitted(&'a EventDraft<'a>),
+    /// An event was handled.
+    EventHandled,
+}

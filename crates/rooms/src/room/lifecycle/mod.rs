@@ -1,0 +1,14 @@
+//! The room itself: its creation, configuration, loading, import, export and end.
+
+mod closing;
+mod export;
+mod load;
+mod ownership;
+mod records;
+mod stage;
+mod transfer;
+
+pub use export::EXPORTED;
+pub(crate) use load::queries;
+pub(crate) use records::RoomSubject;
+pub(crate) use stage::RoomLifecycle;

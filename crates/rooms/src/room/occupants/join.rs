@@ -1,0 +1,516 @@
+//! Entering a room, changing the nickname, and changing what others see (XEP-0045 7.2, 7.6, 7.7).
+
+use super::lists::{AfterListAction, OccupantListTransfer};
+use super::presence::PresenceDetails;
+use super::table::{OccupantClient, OccupantSession};
+use super::xep_0317_hats as hats;
+use super::xep_0421_occupant_ids::stamp;
+use crate::room::lifecycle::RoomLifecycle;
+use crate::room::{AccessRequest, Room};
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_entity_core::RoomCreators;
+use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
+use stentor_entity_core::protocol::scripts::LoginClaims;
+use stentor_entity_core::protocol::{InternalElement, is_internal};
+use stentor_entity_core::room_model::{JoinTerms, OccupantRole, RoomAffiliation, apply_changes};
+use stentor_entity_core::stanza::limit;
+use stentor_entity_core::stanza::xep_0045_status::{self_presence_codes, with_codes};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{
+    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType,
+    nickname_comparison_key, ns,
+};
+
+/// Bytes of one client's presence, which every occupant gets.
+const PRESENCE_BYTES_MAX: usize = 8 * 1024;
+/// If a nickname is taken, the room tries it with a numeric suffix, up to this number.
+const NICK_SUFFIX_MAX: u32 = 100;
+/// Nicknames above the room's limit that are reserved for owners and admins (7.2.9).
+const ADMIN_RESERVE: usize = 20;
+
+/// A request to become an occupant or a subscriber.
+#[derive(Clone, Copy)]
+pub(crate) struct JoinRequest<'a> {
+    pub user: &'a BareJid,
+    /// The room's address with the nickname.
+    pub address: &'a FullJid,
+    pub password: Option<&'a str>,
+    /// The stanza that is parked while a listener waits.
+    pub stanza: &'a Stanza,
+}
+
+/// The password in the element `x` of a request to enter.
+fn password_in(join: &Element) -> Option<String> {
+    join.child("password", ns::MUC).map(|password| password.text())
+}
+
+impl Room {
+    /// Handles presence that was sent to the room.
+    pub(crate) fn handle_presence(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        if self.on_probe_response(now, stanza, effects) {
+            return;
+        }
+        let Some(from) = stanza.from().and_then(Jid::to_full) else {
+            // An occupant is a client with a full address. Components and other servers can send from a bare one.
+            if stanza.presence_type() == PresenceType::Available && stanza.has_child("x", ns::MUC) {
+                let text = "The sender's address has no resource. Add one to enter a room.";
+                self.reject_join(
+                    stanza,
+                    StanzaError::new(StanzaCondition::BadRequest).with_text(text),
+                    effects,
+                );
+            }
+            return;
+        };
+        match stanza.presence_type() {
+            PresenceType::Available => self.handle_available(now, &from, stanza, effects),
+            PresenceType::Unavailable => self.handle_leave(now, &from, stanza, effects),
+            PresenceType::Error => self.handle_bounce(now, stanza, effects),
+            // 17.3: a probe is neither a request to enter nor one to leave.
+            _ => {}
+        }
+    }
+
+    fn handle_available(&mut self, now: Now, from: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+        let join = stanza.child("x", ns::MUC);
+        let Some(address) = stanza.to().and_then(Jid::to_full) else {
+            // 7.2.1: the address has no nickname.
+            self.reject_join(stanza, StanzaCondition::JidMalformed.into(), effects);
+            return;
+        };
+        let claims = stanza.child_in(LoginClaims::NAMESPACE).map_or(0, |(_, claims)| claims.bytes.len());
+        if without_signals(stanza).size() > PRESENCE_BYTES_MAX + claims {
+            let error = limit::reached(
+                StanzaCondition::PolicyViolation,
+                "bytes of presence in a room",
+                PRESENCE_BYTES_MAX,
+            );
+            self.reject_join(stanza, error, effects);
+            return;
+        }
+        let current = self.occupants.by_client(from).map(|occupant| occupant.address.clone());
+        match (current, join) {
+            (None, None) => match self.occupant_lists.join_request(from) {
+                // The client is still entering. This presence replaces the one with which it will be shown.
+                Some(request) => {
+                    let join = request.child("x", ns::MUC);
+                    *request = stanza.clone();
+                    if let Some(join) = &join {
+                        request.push(join);
+                    }
+                }
+                // The client waits to enter. Its presence waits behind its request.
+                None if self.probes.has_deferred(from) && self.probes.defer(from, stanza) => {}
+                None => self.send_not_in_room(from, &address, stanza, effects),
+            },
+            (_, Some(_)) if self.probes.defer(from, stanza) => {}
+            (None, Some(_)) if self.defer_if_blocked(from, &address, stanza, effects) => {}
+            // 7.1: a client that asks to enter first gets the list of occupants.
+            (None, Some(join)) => {
+                let address = self.free_address(from, &address);
+                let list = OccupantListTransfer::new(from, &address, AfterListAction::Enter(stanza.clone()));
+                let enter = |room: &mut Self, effects: &mut Effects| room.begin_list(now, list, effects);
+                let password = password_in(&join);
+                let request = JoinRequest {
+                    user: &from.to_bare(),
+                    address: &address,
+                    password: password.as_deref(),
+                    stanza,
+                };
+                if let Err(error) = self.authorize_join(now, request, enter, effects) {
+                    self.reject_join(stanza, error, effects);
+                }
+            }
+            (Some(current), join) => {
+                if current == address {
+                    self.update_presence(from, &address, stanza, effects);
+                } else if !self.change_nick(now, from, &address, stanza, effects) {
+                    return;
+                }
+                if join.is_some() {
+                    self.record_session_end(now, from);
+                    self.probes.remove(from);
+                    // 17.3: the client has lost its state, so it gets everything that it would get on entering.
+                    self.begin_list(
+                        now,
+                        OccupantListTransfer::new(from, &address, AfterListAction::Welcome(stanza.clone())),
+                        effects,
+                    );
+                }
+            }
+        }
+    }
+
+    /// Calls `then` if a person may enter. Returns false if the request's stanza is parked.
+    pub(crate) fn authorize_join(
+        &mut self,
+        now: Now,
+        join: JoinRequest<'_>,
+        then: impl FnOnce(&mut Self, &mut Effects),
+        effects: &mut Effects,
+    ) -> Result<bool, StanzaError> {
+        // In an open room, the affiliation that a script gives can be the reason why the person may enter.
+        if !matches!(self.lifecycle, RoomLifecycle::Open) {
+            self.check_join(now, join)?;
+        }
+        let JoinRequest { user, address, stanza, .. } = join;
+        let request = AccessRequest { user, nick: address.resource(), is_entering: true, stanza };
+        let Some(JoinTerms { affiliation, settings }) = self.authorize(now, request, effects)? else {
+            return Ok(false);
+        };
+        if let Some(affiliation) = affiliation {
+            self.check_can_enter(join, affiliation)?;
+            self.check_nick(user, address)?;
+            self.affiliate_by_script(now, user, affiliation, effects)?;
+        }
+        self.check_join(now, join)?;
+        then(self, effects);
+        if let Some(Ok(config)) = settings.map(|settings| apply_changes(self.config.clone(), &settings, &[]))
+        {
+            self.apply_config(now, config, None, effects);
+            self.unlock(now, effects);
+        }
+        Ok(true)
+    }
+
+    /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that
+    /// it is not.
+    fn send_not_in_room(&self, from: &FullJid, address: &FullJid, presence: &Stanza, effects: &mut Effects) {
+        let mut x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        x = x.attr("affiliation", "none").attr("role", "none");
+        x = x.open("reason", ns::MUC_USER).text("You are not in the room.").close().close();
+        let x = with_codes(x, &[110, 307, 333]);
+        let mut stanza = Stanza::presence(PresenceType::Unavailable).with_from(address);
+        stanza.push(&x.build());
+        stamp(&mut stanza, &self.occupant_id_key.occupant_id(&from.to_bare()));
+        OccupantSession::from_presence(presence, self.last_message).add_to(&mut stanza);
+        self.send_to(&stanza, from, effects);
+    }
+
+    fn reject_join(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
+        if let Some(mut reply) = stanza.error_reply(error) {
+            reply.push(&ElementBuilder::new("x", ns::MUC).build());
+            if let Some(OccupantSignal::Session(session_id)) = OccupantSignal::parse(stanza) {
+                let retained = stanza.from().and_then(|from| self.occupants.session_of(&from.to_full()?));
+                OccupantSignal::Rejection { session_id, retained: retained.map(|retained| retained.id) }
+                    .add_to(&mut reply);
+            }
+            self.hosts.send(reply, effects);
+        }
+    }
+
+    /// Sends the first batch of a list, and finishes the list if that is all.
+    pub(super) fn begin_list(&mut self, now: Now, list: OccupantListTransfer, effects: &mut Effects) {
+        self.track_join(now, &list, effects);
+        if let Some(list) = self.send_list(list, effects) {
+            self.finish_list(now, list, effects);
+        }
+    }
+
+    /// True if the client may still get the rest of the list. A client that is entering and no longer may gets an
+    /// error.
+    pub(crate) fn may_continue_list(
+        &self,
+        now: Now,
+        list: &OccupantListTransfer,
+        effects: &mut Effects,
+    ) -> bool {
+        let AfterListAction::Enter(request) = &list.then else {
+            return self.occupants.by_client(&list.client).is_some();
+        };
+        let Some(join) = request.child("x", ns::MUC) else { return false };
+        let password = password_in(&join);
+        let user = &list.client.to_bare();
+        let join =
+            JoinRequest { user, address: &list.address, password: password.as_deref(), stanza: request };
+        match self.check_join(now, join) {
+            Ok(()) => true,
+            Err(error) => {
+                self.reject_join(request, error, effects);
+                false
+            }
+        }
+    }
+
+    /// A client has received the whole list of occupants.
+    pub(crate) fn finish_list(&mut self, now: Now, list: OccupantListTransfer, effects: &mut Effects) {
+        let OccupantListTransfer { client, address, then: action, .. } = list;
+        match action {
+            AfterListAction::Enter(request) => self.add_occupant(now, &client, &address, &request, effects),
+            AfterListAction::Welcome(request) => {
+                let session = OccupantSession::from_presence(&request, self.last_message);
+                let renewed = self.occupants.renew_session(&client, session, effects);
+                let Some((renewed, occupant)) = renewed.zip(self.occupants.by_client(&client)) else {
+                    return;
+                };
+                let own_codes =
+                    &self_presence_codes(&request, &address, &[(100, self.config.is_non_anonymous)]);
+                let history = self.select_history(now, &client, &request);
+                let details = PresenceDetails {
+                    own_codes,
+                    id: request.id(),
+                    joining_client: Some(&client),
+                    history_after: history.after,
+                    ..PresenceDetails::default()
+                };
+                self.send_self_presence_to(
+                    &self.presence_of(occupant, &details, true, true),
+                    &renewed,
+                    &details,
+                    effects,
+                );
+                self.send_history(now, &client, history, effects);
+            }
+            AfterListAction::Nothing => {}
+        }
+    }
+
+    /// Makes the client an occupant.
+    fn add_occupant(
+        &mut self,
+        now: Now,
+        from: &FullJid,
+        address: &FullJid,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        let user = from.to_bare();
+        let is_new = !self.lifecycle.exists();
+        if is_new {
+            self.create(now, Some(&user), effects);
+        }
+        self.accept_invitation(now, &user, effects);
+        let role = self.role_of(from, address);
+        let is_visible = self.should_be_visible(role, false);
+        let client = OccupantClient::new(
+            from.clone(),
+            OccupantSession::from_presence(stanza, self.last_message),
+            &sanitize(stanza),
+        );
+        self.occupants.put(
+            address,
+            (role, is_visible),
+            client,
+            self.occupant_id_key.occupant_id(&user),
+            effects,
+        );
+        self.record_activity(stanza.from(), effects);
+        let codes =
+            self_presence_codes(stanza, address, &[(100, self.config.is_non_anonymous), (201, is_new)]);
+        let history = self.select_history(now, from, stanza);
+        let details = PresenceDetails {
+            own_codes: &codes,
+            id: stanza.id(),
+            joining_client: Some(from),
+            history_after: history.after,
+            ..PresenceDetails::default()
+        };
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            self.broadcast_presence(occupant, &details, effects);
+        }
+        self.send_history(now, from, history, effects);
+        if is_new && self.hosts.room_service_host(self.jid.domain()).is_some_and(|host| !host.locks_new_rooms)
+        {
+            self.unlock(now, effects);
+        }
+    }
+
+    /// The address with which a client enters. Usually this is the one that it asks for. If another person has that
+    /// nickname and the room is configured so, it is a similar one (7.2.2).
+    fn free_address(&self, from: &FullJid, wanted: &FullJid) -> FullJid {
+        let is_taken = |address: &FullJid| {
+            self.check_nick(&from.to_bare(), address)
+                .is_err_and(|error| error.condition == StanzaCondition::Conflict)
+        };
+        if !self.config.finds_nicknames || !is_taken(wanted) {
+            return wanted.clone();
+        }
+        let with_suffix = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
+        let free = (2..=NICK_SUFFIX_MAX).filter_map(with_suffix).find(|address| !is_taken(address));
+        free.unwrap_or_else(|| wanted.clone())
+    }
+
+    /// The role that a client has with this nickname, or would have.
+    pub(crate) fn role_of(&self, client: &FullJid, address: &FullJid) -> OccupantRole {
+        let occupant = self.occupants.get(address.resource());
+        occupant.map_or_else(|| self.initial_role(&client.to_bare()), |occupant| occupant.role)
+    }
+
+    /// Checks that a person may enter, and may have this nickname.
+    fn check_join(&self, now: Now, join: JoinRequest<'_>) -> Result<(), StanzaError> {
+        if self.lifecycle.exists() {
+            self.check_can_enter(join, self.affiliations.effective(join.user))?;
+        } else {
+            self.check_can_create(now, join.user)?;
+        }
+        self.check_nick(join.user, join.address)
+    }
+
+    /// Checks that somebody may create this room. The configuration of the host says who may. If a room of this name
+    /// was destroyed lately, only its owners may (10.9).
+    fn check_can_create(&self, now: Now, user: &BareJid) -> Result<(), StanzaError> {
+        match &self.lifecycle {
+            RoomLifecycle::Destroyed(tombstone) if !tombstone.allows_recreation(now, user) => {
+                let mut error = StanzaError::new(StanzaCondition::Gone);
+                if let Some(alternate) = &tombstone.alternate {
+                    error = error.with_uri(format!("xmpp:{alternate}?join"));
+                }
+                Err(match &tombstone.reason {
+                    Some(reason) => error.with_text(reason),
+                    None => error,
+                })
+            }
+            // A guest's account ends soon, and would leave the room without an owner.
+            _ if stentor_xmpp::is_guest(user) => Err(StanzaCondition::NotAllowed.into()),
+            _ => {
+                let creators = self.hosts.room_service_host(self.jid.domain()).map(|host| host.room_creators);
+                match (creators.unwrap_or_default(), self.hosts.entity_of(&user.to_jid())) {
+                    (RoomCreators::Anybody, _) => Ok(()),
+                    (RoomCreators::Accounts, Some(EntityKey::User(_)))
+                        if !self.hosts.are_different_tenants(user.domain(), self.jid.domain()) =>
+                    {
+                        Ok(())
+                    }
+                    _ => Err(StanzaCondition::NotAllowed.into()),
+                }
+            }
+        }
+    }
+
+    /// Checks that somebody with this affiliation may enter an existing room (7.2.6 to 7.2.11).
+    fn check_can_enter(
+        &self,
+        JoinRequest { user, address, password, .. }: JoinRequest<'_>,
+        affiliation: RoomAffiliation,
+    ) -> Result<(), StanzaError> {
+        self.check_access_as(user, affiliation)?;
+        if !self.config.accepts_password(password) {
+            Err(StanzaCondition::NotAuthorized.into())
+        } else if self.is_full_for(affiliation, address) {
+            Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// True if the room has no place for a person with this affiliation. A further client of an occupant needs none.
+    pub(super) fn is_full_for(&self, affiliation: RoomAffiliation, address: &FullJid) -> bool {
+        let reserve = if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
+        self.occupants.len() >= self.config.occupants_max() + reserve
+            && self.occupants.get(address.resource()).is_none()
+    }
+
+    /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.
+    fn check_nick(&self, user: &BareJid, address: &FullJid) -> Result<(), StanzaError> {
+        let nick = address.resource();
+        if nickname_comparison_key(nick).is_empty() {
+            // 17.1: the nickname would be invisible.
+            Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
+        } else if self.is_nick_taken(nick, user) {
+            Err(StanzaCondition::Conflict.into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// True if somebody else has this nickname: an occupant, a subscriber, or a member who has reserved it.
+    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        self.occupants.is_nick_taken(nick, user)
+            || self.affiliations.is_reserved(nick, user)
+            || self.subscribers().find_by_nick(nick).is_some_and(|holder| holder != user)
+    }
+
+    /// An occupant changes their presence (7.7).
+    fn update_presence(&mut self, from: &FullJid, address: &FullJid, stanza: &Stanza, effects: &mut Effects) {
+        let is_join = stanza.has_child("x", ns::MUC);
+        let Some(occupant) = self.occupants.get(address.resource()) else { return };
+        let session = self.occupants.session_of(from).unwrap_or_default();
+        let client = OccupantClient::new(from.clone(), session, &sanitize(stanza));
+        // 17.3: a repeated request to enter is shown to others only if the presence has changed.
+        if is_join && occupant.primary_client() == Some(&client) {
+            return;
+        }
+        let role = (occupant.role, occupant.is_visible);
+        let id = occupant.id.clone();
+        self.occupants.put(address, role, client, id, effects);
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            let own_codes = &self_presence_codes(stanza, address, &[]);
+            let details = PresenceDetails { own_codes, id: stanza.id(), ..PresenceDetails::default() };
+            self.send_presence_to_others(occupant, &details, effects);
+            if !is_join {
+                self.send_self_presence(occupant, &details, effects);
+            }
+        }
+    }
+
+    /// A client changes its nickname (7.6). Returns false if it may not, or if the request is parked.
+    fn change_nick(
+        &mut self,
+        now: Now,
+        from: &FullJid,
+        address: &FullJid,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) -> bool {
+        let user = &from.to_bare();
+        let request = AccessRequest { user, nick: address.resource(), is_entering: false, stanza };
+        match self.check_nick(user, address).and_then(|()| self.authorize(now, request, effects)) {
+            Ok(Some(_)) => {}
+            Ok(None) => return false,
+            Err(error) => {
+                self.reject_join(stanza, error, effects);
+                return false;
+            }
+        }
+        let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
+        let role = before.role;
+        let id = before.id.clone();
+        let session = before.primary_client().map(|client| client.session).unwrap_or_default();
+        let details = PresenceDetails {
+            is_unavailable: true,
+            new_nick: Some(address.resource()),
+            codes: &[303],
+            ..PresenceDetails::default()
+        };
+        // Other clients of the same person may keep the old nickname. Then it does not disappear.
+        if !others_stay {
+            self.send_presence_to_others(&before, &details, effects);
+        }
+        self.send_self_presence(&before, &details, effects);
+        let role = self.occupants.get(address.resource()).map_or(role, |occupant| occupant.role);
+        let client = OccupantClient::new(from.clone(), session, &sanitize(stanza));
+        self.occupants.put(
+            address,
+            (role, self.should_be_visible(role, before.is_visible)),
+            client,
+            id,
+            effects,
+        );
+        if let Some(occupant) = self.occupants.get(address.resource()) {
+            let own_codes = &self_presence_codes(stanza, address, &[]);
+            self.broadcast_presence(
+                occupant,
+                &PresenceDetails { own_codes, id: stanza.id(), ..PresenceDetails::default() },
+                effects,
+            );
+        }
+        if let Some(occupant) = self.occupants.get(before.nick()) {
+            self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
+        }
+        true
+    }
+}
+
+/// A client's stanza without addresses and id, and without elements that only the room may add (17.3, XEP-0421 4).
+pub(crate) fn sanitize(stanza: &Stanza) -> Stanza {
+    let mut stanza = stanza.clone();
+    stanza.set_to(None);
+    stanza.set_from(None);
+    stanza.set_id(None);
+    stanza.remove(|child| {
+        let is_claim =
+            matches!(child.namespace, ns::MUC | ns::MUC_USER | ns::OCCUPANT_ID | ns::STANZA_IDS | ns::DELAY);
+        is_claim || is_internal(child.namespace) || child.is("hats", hats::NS)
+    });
+    stanza
+}

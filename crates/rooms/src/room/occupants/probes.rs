@@ -1,0 +1,245 @@
+//! Occupants of a room that was loaded again. The room sends each of them a presence probe from the occupant's own
+//! address in the room. The user entity responds (RFC 6121 4.3.2). Clients that want to enter wait for the responses,
+//! at most for a moment, so they see nobody who has left. A join that an occupant without a response *blocks*, by
+//! having its nickname or by filling the room, waits much longer.
+//!
+//! The room then reports the end of its log to the account, since the client may have missed messages
+//! (`readers/catch_up.rs`).
+//!
+//! So a room does not remove its occupants when the server stops, and never sends the status code 332 of XEP-0045 11.2.
+//! After a planned restart, clients that resume their streams are still in the room, and so are those of other servers.
+//! Nobody can write in the meantime, so they miss nothing. A client that does not resume its stream knows that it has
+//! lost its rooms. If other servers were told that their users are out, each restart would make all of them enter again.
+
+use crate::room::{Room, RoomTimer};
+use std::collections::{BTreeMap, HashMap};
+use stentor_engine::{Effects, Now};
+use stentor_entity_core::protocol::occupant_session::PROBE_ID_PREFIX;
+use stentor_xmpp::{FullJid, PresenceType, Stanza};
+
+/// Milliseconds for which clients that want to enter wait for the responses.
+const PROBE_WAIT_TIMEOUT: u64 = 1_000;
+/// Milliseconds after which blocked joins are tried again.
+const BLOCKED_RETRY_INTERVAL: u64 = 1_000;
+/// Retries of blocked joins after which the occupants count as present. They outlast [`RETRY_INTERVAL`].
+const BLOCKED_RETRIES_MAX: u32 = 45;
+/// Milliseconds after which a client that has not responded is probed again.
+const RETRY_INTERVAL: u64 = 30_000;
+/// Milliseconds until a probe is retried in a cluster, where it can be lost with a member.
+const CLUSTER_RETRY_INTERVAL: u64 = 5_000;
+/// Clients that are probed at first. Each response allows one more probe, so the responses fit into the room's mailbox.
+const PROBE_WINDOW: u32 = 1_000;
+/// Stanzas of clients that wait to enter. Further ones do not wait.
+const DEFERRED_MAX: usize = 1_000;
+
+/// Clients that have not responded, by the number in the id of the probe.
+#[derive(Debug, Default)]
+pub(crate) struct OccupantProbes {
+    clients: BTreeMap<u32, FullJid>,
+    /// The probe number of each client.
+    numbers: HashMap<FullJid, u32>,
+    /// The lowest number that was not probed in this round.
+    next: u32,
+    /// True while clients that want to enter wait for the responses.
+    is_awaited: bool,
+    /// Presence of clients that wait to enter.
+    deferred: Option<Vec<Stanza>>,
+    /// Blocked joins, and the later presence of their clients.
+    blocked: Vec<Stanza>,
+    blocked_retries: u32,
+    is_blocked_timer_set: bool,
+}
+
+fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
+    stanza.from().is_some_and(|from| from.as_str() == client.as_str())
+}
+
+impl OccupantProbes {
+    /// True if responses are missing, or clients wait to enter.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.clients.is_empty() || self.deferred.is_some() || !self.blocked.is_empty()
+    }
+
+    /// Stops waiting for this client's response.
+    pub(crate) fn remove(&mut self, client: &FullJid) {
+        if let Some(number) = self.numbers.remove(client) {
+            self.clients.remove(&number);
+        }
+    }
+
+    /// From now on, clients that want to enter wait.
+    pub(crate) fn start_deferring(&mut self) {
+        self.deferred.get_or_insert_default();
+    }
+
+    /// Keeps a client's stanza until the occupants are known. Returns false if there is no need to wait, or the queue
+    /// is full.
+    pub(crate) fn defer(&mut self, client: &FullJid, stanza: &Stanza) -> bool {
+        let is_blocked = self.blocked.iter().any(|waiting| is_from(waiting, client));
+        let queue = if is_blocked { Some(&mut self.blocked) } else { self.deferred.as_mut() };
+        let Some(queue) = queue.filter(|queue| queue.len() < DEFERRED_MAX) else { return false };
+        queue.push(stanza.clone());
+        true
+    }
+
+    /// True if a stanza of this client is waiting.
+    pub(crate) fn has_deferred(&self, client: &FullJid) -> bool {
+        self.deferred.iter().flatten().chain(&self.blocked).any(|stanza| is_from(stanza, client))
+    }
+
+    /// Drops the stanzas of a client that no longer wants to enter.
+    pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
+        for queue in self.deferred.iter_mut().chain([&mut self.blocked]) {
+            queue.retain(|stanza| !is_from(stanza, client));
+        }
+    }
+
+    /// Returns the stanzas that waited. Later ones wait only if they are blocked.
+    pub(crate) fn take_deferred(&mut self) -> Vec<Stanza> {
+        let mut stanzas = std::mem::take(&mut self.blocked);
+        stanzas.extend(self.deferred.take().unwrap_or_default());
+        stanzas
+    }
+}
+
+impl Room {
+    /// Probes the occupants that were stored.
+    pub(crate) fn probe_occupants(&mut self, restored: Vec<FullJid>, effects: &mut Effects) {
+        let (remote, restored): (Vec<_>, Vec<_>) =
+            restored.into_iter().partition(|client| self.is_remote(client));
+        if !remote.is_empty() {
+            // Other servers do not respond to a room's probe. They only report that a client does not exist, so the
+            // clients get a message instead.
+            for client in remote.iter() {
+                self.probe_remote_client(client, effects);
+            }
+            self.schedule_remote_check(effects);
+        }
+        if restored.is_empty() {
+            return;
+        }
+        self.probes.numbers = restored.iter().cloned().zip(0..).collect();
+        self.probes.clients = (0..).zip(restored).collect();
+        self.probes.is_awaited = true;
+        self.probes.start_deferring();
+        RoomTimer::ProbeWait.set(PROBE_WAIT_TIMEOUT, effects);
+        self.retry_probes(effects);
+    }
+
+    /// Probes clients that have not responded, and sets the timer for the next retry.
+    pub(crate) fn retry_probes(&mut self, effects: &mut Effects) {
+        self.probes.next = 0;
+        for _ in 0..PROBE_WINDOW {
+            self.probe_next(effects);
+        }
+        if !self.probes.clients.is_empty() {
+            let after = if self.hosts.is_clustered { CLUSTER_RETRY_INTERVAL } else { RETRY_INTERVAL };
+            RoomTimer::ProbeRetry.set(after, effects);
+        }
+    }
+
+    fn probe_next(&mut self, effects: &mut Effects) {
+        let Some((number, client)) = self.probes.clients.range(self.probes.next..).next() else { return };
+        self.probes.next = number + 1;
+        let Some(occupant) = self.occupants.by_client(client) else { return };
+        let mut probe = Stanza::presence(PresenceType::Probe).with_from(&occupant.address);
+        probe.set_id(Some(&format!("{PROBE_ID_PREFIX}{number}")));
+        self.send_to(&probe, client, effects);
+    }
+
+    /// Handles the response to a probe of the room. Returns false for other presence. A client that is offline leaves
+    /// the room.
+    pub(crate) fn on_probe_response(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
+        let number = stanza.id().and_then(|id| id.strip_prefix(PROBE_ID_PREFIX)?.parse::<u32>().ok());
+        let Some(number) = number else { return false };
+        let client = self.probes.clients.get(&number);
+        let is_sender = |client: &&FullJid| stanza.from().is_some_and(|from| from.bare() == client.bare());
+        let Some(client) = client.filter(is_sender).cloned() else { return true };
+        self.probe_next(effects);
+        // After an error, the client is probed again later.
+        if stanza.presence_type() == PresenceType::Error {
+            return true;
+        }
+        self.probes.remove(&client);
+        if stanza.presence_type() != PresenceType::Available {
+            self.drop_client(now, &client, &[333], effects);
+        } else {
+            self.send_changes(&client, effects);
+            self.send_log_end(&client, effects);
+        }
+        if self.probes.clients.is_empty() {
+            self.end_probe_wait(now, effects);
+        }
+        true
+    }
+
+    /// True if an occupant who has not responded may be the reason for refusing this join.
+    fn is_blocked_by_probes(&self, client: &FullJid, address: &FullJid) -> bool {
+        if self.probes.clients.is_empty() {
+            return false;
+        }
+        let user = client.to_bare();
+        let nick = address.resource();
+        // The holder of a similar nickname is not looked up, and counts as unconfirmed.
+        let is_holder_confirmed = self.occupants.get(nick).is_some_and(|holder| {
+            holder.clients.iter().any(|own| !self.probes.numbers.contains_key(&own.jid))
+        });
+        self.is_full_for(self.affiliations.effective(&user), address)
+            || (self.occupants.is_nick_taken(nick, &user) && !is_holder_confirmed)
+    }
+
+    /// Keeps a join request that is blocked. Returns false if it has to be decided now.
+    pub(super) fn defer_if_blocked(
+        &mut self,
+        client: &FullJid,
+        address: &FullJid,
+        request: &Stanza,
+        effects: &mut Effects,
+    ) -> bool {
+        if !self.is_blocked_by_probes(client, address) {
+            return false;
+        }
+        let probes = &mut self.probes;
+        if probes.blocked_retries >= BLOCKED_RETRIES_MAX || probes.blocked.len() >= DEFERRED_MAX {
+            effects.limit_reached(format!(
+                "While a reloaded room checks its occupants, at most {DEFERRED_MAX} joins are queued, for up to \
+                 {BLOCKED_RETRIES_MAX} seconds. A join may be refused because of an occupant who has already left."
+            ));
+            return false;
+        }
+        probes.blocked.push(request.clone());
+        if !std::mem::replace(&mut probes.is_blocked_timer_set, true) {
+            RoomTimer::BlockedJoins.set(BLOCKED_RETRY_INTERVAL, effects);
+        }
+        true
+    }
+
+    /// Handles the blocked joins again.
+    pub(crate) fn retry_blocked_joins(&mut self, now: Now, effects: &mut Effects) {
+        self.probes.is_blocked_timer_set = false;
+        self.probes.blocked_retries += 1;
+        for stanza in std::mem::take(&mut self.probes.blocked) {
+            self.handle_presence(now, &stanza, effects);
+        }
+    }
+
+    /// Ends the wait for responses, because the occupants are known or the timeout has expired.
+    pub(crate) fn end_probe_wait(&mut self, now: Now, effects: &mut Effects) {
+        self.probes.is_awaited = false;
+        self.admit_deferred_if_ready(now, effects);
+    }
+
+    /// Lets clients in, unless the room still waits for its occupants or its history.
+    pub(crate) fn admit_deferred_if_ready(&mut self, now: Now, effects: &mut Effects) {
+        if !self.probes.is_awaited && !self.log.is_loading() {
+            self.admit_deferred(now, effects);
+        }
+    }
+
+    /// Handles the requests of clients that waited to enter.
+    pub(crate) fn admit_deferred(&mut self, now: Now, effects: &mut Effects) {
+        for stanza in self.probes.take_deferred() {
+            self.handle_presence(now, &stanza, effects);
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! An account of this server knows the rooms that store something about it, so that they forget it after its removal.
+
+use super::RoomActor;
+use crate::room::{Room, RoomFact};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, EntityKey, Now};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::rooms::RoomMembershipNotice;
+use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
+use stentor_xmpp::{BareJid, Jid, Stanza};
+
+impl Room {
+    /// Sets somebody's affiliation.
+    pub(crate) fn set_affiliation(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        to: AffiliationRecord,
+        effects: &mut Effects,
+    ) {
+        self.set_affiliation_by(now, user, to, None, effects);
+    }
+
+    /// Sets somebody's affiliation, and names the person who has asked for that to the listeners.
+    pub(super) fn set_affiliation_by(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        to: AffiliationRecord,
+        actor: Option<&Jid>,
+        effects: &mut Effects,
+    ) {
+        let had_data = self.has_data_about(user);
+        let before = self.affiliations.accepted(user);
+        if to.affiliation == RoomAffiliation::None && self.hosts.block_lists().is_some() {
+            // The block lists apply to a former member.
+            self.are_rules_applied = false;
+        }
+        self.affiliations.set(user, to, effects);
+        self.notify_membership(now, user, had_data, effects);
+        self.emit_fact(now, RoomFact::Affiliated { user, before, actor }, effects);
+    }
+
+    /// True if something is stored about this person.
+    pub(crate) fn has_data_about(&self, user: &BareJid) -> bool {
+        self.affiliations.get(user).is_some() || self.hats.has_hats(user) || self.voices.has_decision(user)
+    }
+
+    /// The people about whom something is stored.
+    pub(crate) fn people_with_data(&self) -> BTreeSet<BareJid> {
+        let affiliated = self.affiliations.by_jid().into_iter();
+        affiliated.chain(self.hats.wearers()).chain(self.voices.people().cloned()).collect()
+    }
+
+    /// Reports to these people's accounts that their data was erased with the room.
+    pub(crate) fn notify_erased(&mut self, now: Now, people: &BTreeSet<BareJid>, effects: &mut Effects) {
+        let is_room_closed = self.hosts.is_closed(self.jid.domain());
+        for user in people {
+            // The accounts of a domain that is being removed are erased too, and must not be written to again.
+            if !(is_room_closed && self.hosts.is_closed(user.domain())) {
+                self.notify_membership(now, user, true, effects);
+            }
+        }
+    }
+
+    /// Reports to an account of this server whether something is stored about it, if that has changed. `had_data` says
+    /// whether something was stored before.
+    pub(crate) fn notify_membership(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        had_data: bool,
+        effects: &mut Effects,
+    ) {
+        let has_data = self.has_data_about(user);
+        let account = self.hosts.entity_of(&user.to_jid());
+        if had_data != has_data
+            && let Some(account @ EntityKey::User(_)) = account
+        {
+            self.delivery.post(
+                now,
+                account,
+                RoomMembershipNotice { is: has_data }.to_message(&self.jid, user),
+                effects,
+            );
+        }
+    }
+
+    /// Forgets an account that was removed. Only an account of this server reports this, from its bare address.
+    pub(crate) fn on_account_removed(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
+        let is_account = |from: &&Jid| from.is_bare() && self.hosts.get(from.domain()).is_some();
+        let Some(from) = stanza.from().filter(is_account) else { return };
+        let user = from.to_bare();
+        self.remove_hats(&user, effects);
+        self.clear_voice(now, &user, effects);
+        if self.affiliations.get(&user).is_some() {
+            let actor = RoomActor { jid: from, nick: None };
+            self.change_affiliation(
+                now,
+                &user,
+                AffiliationRecord::new(RoomAffiliation::None),
+                Some(actor),
+                effects,
+            );
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Notices to people who are not in the room: about their affiliation, and about the end of the room.
+
+use super::RoomActor;
+use crate::room::Room;
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
+use stentor_entity_core::protocol::rooms::add_author;
+use stentor_entity_core::room_model::RoomAffiliation;
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
+
+impl Room {
+    /// Announces the affiliation of somebody who is not in the room, to the occupants and to that person (16.1).
+    pub(super) fn notify_affiliation(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        (before, affiliation): (RoomAffiliation, RoomAffiliation),
+        actor: Option<RoomActor<'_>>,
+        effects: &mut Effects,
+    ) {
+        self.notify_occupants(user, affiliation, effects);
+        let is_own_change = actor.is_some_and(|actor| actor.jid.bare() == user.as_str());
+        // A stranger who is banned as a precaution is not woken for it.
+        if is_own_change || before.max(affiliation) < RoomAffiliation::Member {
+            let notice = self.room_message(&affiliation_element(affiliation)).with_to(user);
+            if let Some((target, notice)) = self.on_behalf_of(actor, notice) {
+                effects.send(target, EntityEvent::Relay(notice));
+            }
+            return;
+        }
+        let notice = if self.config.is_members_only && before == RoomAffiliation::None {
+            // 9.5: a person who may enter a members-only room for the first time is invited.
+            self.invitation(&self.shown_address(actor), None).with_to(user)
+        } else {
+            self.affiliation_notice(user, affiliation)
+        };
+        if let Some((target, notice)) = self.on_behalf_of(actor, notice) {
+            self.delivery.post(now, target, notice, effects);
+        }
+    }
+
+    /// The notice of a new affiliation, for a person who is not in the room.
+    pub(crate) fn affiliation_notice(&self, user: &BareJid, affiliation: RoomAffiliation) -> Stanza {
+        let state = match affiliation {
+            RoomAffiliation::Owner => "now an owner of",
+            RoomAffiliation::Admin => "now an admin of",
+            RoomAffiliation::Member => "now a member of",
+            RoomAffiliation::None => "no longer a member of",
+            RoomAffiliation::Outcast => "banned from",
+        };
+        let text = format!("You are {state} the room {}.", self.jid);
+        self.stored_notice(user, &affiliation_element(affiliation), Some(&text))
+    }
+
+    /// The address of an inviter for the invited person. A room that hides addresses shows the nickname, or itself.
+    pub(crate) fn shown_address(&self, actor: Option<RoomActor<'_>>) -> Jid {
+        match actor {
+            Some(actor) if self.config.is_non_anonymous => actor.jid.to_bare().to_jid(),
+            Some(RoomActor { nick: Some(nick), .. }) => {
+                self.jid.with_resource(nick).map_or_else(|_| self.jid.to_jid(), Into::into)
+            }
+            _ => self.jid.to_jid(),
+        }
+    }
+
+    /// Names the actor in a notice, so that the recipient's rules about senders apply. Returns it with the recipient's
+    /// entity. `None` if the recipient has no account here.
+    fn on_behalf_of(&self, actor: Option<RoomActor<'_>>, mut notice: Stanza) -> Option<(EntityKey, Stanza)> {
+        let target @ EntityKey::User(_) = self.hosts.entity_of(notice.to()?)? else { return None };
+        if let Some(actor) = actor
+            && actor.jid.bare() != target.jid().as_str()
+        {
+            add_author(&mut notice, actor.jid, &self.hosts);
+        }
+        Some((target, notice))
+    }
+
+    /// The members whom neither a presence nor the end of a subscription would notify of the end of the room.
+    pub(crate) fn absent_members(&self) -> Vec<BareJid> {
+        let mut members = self.affiliations.by_jid();
+        members.retain(|user| {
+            self.affiliations.accepted(user) >= RoomAffiliation::Member
+                && self.participants_of(user).is_empty()
+                && self.check_access(user).is_ok()
+        });
+        members
+    }
+
+    /// Notifies former members that the room has ended.
+    pub(crate) fn notify_end(
+        &mut self,
+        now: Now,
+        members: &[BareJid],
+        actor: Option<RoomActor<'_>>,
+        effects: &mut Effects,
+    ) {
+        for user in members {
+            let is_actor = actor.is_some_and(|actor| actor.jid.bare() == user.as_str());
+            if !is_actor && let Some((target, notice)) = self.on_behalf_of(actor, self.end_notice(user)) {
+                self.delivery.post(now, target, notice, effects);
+            }
+        }
+    }
+
+    /// The notice that the room has ended, with the reason and the replacement that its owner has named (10.9).
+    pub(crate) fn end_notice(&self, to: &BareJid) -> Stanza {
+        let destroy = self.lifecycle.destroy_element();
+        let x = destroy
+            .iter()
+            .map(Element::root)
+            .fold(ElementBuilder::new("x", ns::MUC_USER), ElementBuilder::child);
+        let text = format!("The room {} was destroyed, and its messages were deleted.", self.jid);
+        self.stored_notice(to, &x.build(), Some(&text))
+    }
+
+    /// A notice that waits for a person who is offline. With a text, it also wakes phones. It is not archived, so it
+    /// begins no chat.
+    pub(crate) fn stored_notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
+        let mut notice = Stanza::message(MessageType::Normal).with_from(&self.jid).with_to(to).with(payload);
+        if let Some(text) = text {
+            notice.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
+        }
+        notice.with(&ElementBuilder::new("no-permanent-store", ns::HINTS).build())
+    }
+
+    /// Announces the affiliation of somebody who is not in the room, to occupants who see addresses (10.3).
+    pub(crate) fn notify_occupants(
+        &self,
+        user: &BareJid,
+        affiliation: RoomAffiliation,
+        effects: &mut Effects,
+    ) {
+        let item = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+        let item =
+            item.attr("affiliation", affiliation.name()).attr("jid", user.as_str()).attr("role", "none");
+        let notice = self.room_message(&item.close().build());
+        for occupant in self.occupants.iter().filter(|occupant| self.sees_addresses(occupant.role)) {
+            for client in occupant.clients.iter() {
+                self.send_to(&notice, &client.jid, effects);
+            }
+        }
+    }
+
+    /// A message of the room itself. It is not stored for clients that are offline.
+    pub(super) fn room_message(&self, x: &Element) -> Stanza {
+        let stanza = Stanza::message(MessageType::Normal).with_from(&self.jid).with(x);
+        stanza.with(&ElementBuilder::new("no-store", ns::HINTS).build())
+    }
+}
+
+/// The element that tells a person their affiliation while they are not in the room (16.1).
+fn affiliation_element(affiliation: RoomAffiliation) -> Element {
+    let x = ElementBuilder::new("x", ns::MUC_USER).open("item", ns::MUC_USER);
+    let x = x.attr("affiliation", affiliation.name()).close();
+    x.open("status", ns::MUC_USER).attr("code", "101").close().build()
+}

@@ -1,0 +1,87 @@
+//! Registration with a room (XEP-0045 7.10). A registered person becomes a member, and nobody else may have his
+//! nickname. Members-only rooms do not accept registrations, because they would let anybody in. Neither do moderated
+//! rooms, because members may speak there. In these rooms, people have to ask an admin in another way (7.10 allows
+//! this). The same applies to people whose voice a moderator has revoked. In a room with a password, only occupants
+//! can register.
+
+use crate::room::Room;
+use crate::room::requests::RoomRequest;
+use stentor_engine::Effects;
+use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
+use stentor_entity_core::stanza::response::{IqResponse, IqResult};
+use stentor_entity_core::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{IqType, StanzaCondition, nickname_comparison_key, ns};
+
+/// The field with the nickname.
+const NICK: &str = "muc#register_roomnick";
+
+impl Room {
+    /// Handles a request in the namespace `jabber:iq:register`.
+    pub(crate) fn register(&mut self, request: RoomRequest<'_>, effects: &mut Effects) -> IqResult {
+        let RoomRequest { now, stanza, from, payload, .. } = request;
+        let kind = stanza.iq_type();
+        let user = from.to_bare();
+        let affiliation = self.affiliations.effective(&user);
+        let reserved = self.affiliations.get(&user).and_then(|own| own.nick.clone());
+        let is_removal = kind == IqType::Set && payload.child("remove", ns::REGISTER).is_some();
+        if is_removal && reserved.is_none() && affiliation != RoomAffiliation::Member {
+            // XEP-0077 3.2.
+            return Err(StanzaCondition::RegistrationRequired.into());
+        }
+        let is_closed = self.config.is_members_only
+            || self.config.is_moderated
+            || self.voices.is_revoked(&user)
+            || !self.may_read(request);
+        if affiliation == RoomAffiliation::Outcast || (is_closed && affiliation == RoomAffiliation::None) {
+            return Err(StanzaCondition::NotAllowed.into());
+        }
+        if kind == IqType::Get {
+            return Ok(IqResponse::Payload(self.registration_form(reserved.as_deref())));
+        }
+        if is_removal {
+            // XEP-0077 3.2: a member loses the affiliation. A higher one stays, without the nickname.
+            let left =
+                if affiliation == RoomAffiliation::Member { RoomAffiliation::None } else { affiliation };
+            self.check_group_member_remains(&user, left)?;
+            self.affiliate(now, &user, AffiliationRecord::new(left), self.actor(from, None), effects);
+            return Ok(IqResponse::Empty);
+        }
+        let form = SubmittedForm::find_in(payload.root()).ok_or(StanzaCondition::BadRequest)?;
+        if form.is_cancelled() {
+            return Ok(IqResponse::Empty);
+        }
+        if !form.is_submitted() || form.form_type().is_some_and(|about| about != ns::MUC_REGISTER) {
+            return Err(StanzaCondition::BadRequest.into());
+        }
+        let nick = form.value(NICK).unwrap_or_default();
+        let nick = self.prepare_nick(nick).ok_or(StanzaCondition::BadRequest)?;
+        if self.is_nick_taken(&nick, &user) {
+            return Err(StanzaCondition::Conflict.into());
+        }
+        self.affiliations.check_capacity_for(&user)?;
+        let member = AffiliationRecord::new(affiliation.max(RoomAffiliation::Member));
+        let to = AffiliationRecord { nick: Some(nick), ..member };
+        self.affiliate(now, &user, to, self.actor(from, None), effects);
+        Ok(IqResponse::Empty)
+    }
+
+    /// A nickname as an occupant's address has it. `None` if nobody could enter with it (17.1).
+    pub(crate) fn prepare_nick(&self, nick: &str) -> Option<String> {
+        let address = self.jid.with_resource(nick).ok()?;
+        let is_blank = nickname_comparison_key(address.resource()).is_empty();
+        (!is_blank).then(|| address.resource().to_owned())
+    }
+
+    fn registration_form(&self, reserved: Option<&str>) -> Element {
+        let query = ElementBuilder::new("query", ns::REGISTER);
+        if let Some(nick) = reserved {
+            let query = query.open("registered", ns::REGISTER).close();
+            return query.open("username", ns::REGISTER).text(nick).close().build();
+        }
+        let text = "Choose a nickname to reserve in this room.";
+        let query = query.open("instructions", ns::REGISTER).text(text).close();
+        let nick = FormField { is_required: true, ..FormField::new(NICK, "text-single", "Nickname") };
+        query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()
+    }
+}

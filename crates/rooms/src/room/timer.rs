@@ -1,0 +1,79 @@
+//! The timers of a room.
+
+use super::{Room, RoomQuery};
+use stentor_engine::{Effects, Now};
+use stentor_entity_core::delivery::RETRY_TIMER;
+
+/// The reason for a timer. Its number is the token, and reliable delivery has [`RETRY_TIMER`].
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RoomTimer {
+    /// Ends the time in which clients that want to enter wait for the probe responses of earlier occupants.
+    ProbeWait = 1,
+    /// Probes earlier occupants again if they have not responded.
+    ProbeRetry,
+    /// Ends the creator's time to configure the room.
+    Unlock,
+    /// Removes old entries from the log.
+    Expire,
+    /// Checks occupants from other servers.
+    RemoteCheck,
+    /// Retries the pings to clients that are getting a long list.
+    Lists,
+    /// Shows or hides more occupants.
+    Visibility,
+    /// Resends presence that some clients did not get.
+    PendingPresence,
+    /// Notifies accounts that their clients did not get a stanza.
+    Missed,
+    /// Forgets old changes of the list of occupants.
+    Changes,
+    /// Polls other servers that have not acknowledged all messages.
+    Domains,
+    /// Polls other servers that have not acknowledged all presence.
+    Receipts,
+    /// Retries the joins that wait for the probe response of an earlier occupant.
+    BlockedJoins,
+    /// Sends the responses whose reports to the service have timed out.
+    Reports,
+}
+
+/// Handles a timer that has run out.
+type RoomTimerHandler = fn(&mut Room, Now, &mut Effects);
+
+const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
+    (RoomTimer::ProbeWait, Room::end_probe_wait),
+    (RoomTimer::ProbeRetry, |room, _, effects| room.retry_probes(effects)),
+    (RoomTimer::Unlock, Room::unlock),
+    (RoomTimer::Expire, |room, _, effects| {
+        room.expiry.on_timer((&mut room.queries, RoomQuery::Expired), effects)
+    }),
+    (RoomTimer::RemoteCheck, |room, _, effects| room.check_remote_clients(effects)),
+    (RoomTimer::Lists, Room::on_list_timer),
+    (RoomTimer::Visibility, |room, _, effects| room.on_visibility_timer(effects)),
+    (RoomTimer::PendingPresence, |room, now, effects| {
+        room.begin_rounds(now, effects);
+        room.resend_pending_presence(effects);
+    }),
+    (RoomTimer::Missed, |room, _, effects| room.notify_missed(effects)),
+    (RoomTimer::Changes, Room::expire_changes),
+    (RoomTimer::Domains, |room, _, effects| room.poll_domains(effects)),
+    (RoomTimer::Receipts, Room::request_receipts),
+    (RoomTimer::BlockedJoins, Room::retry_blocked_joins),
+    (RoomTimer::Reports, Room::release_responses),
+];
+
+impl RoomTimer {
+    /// Starts the timer. It runs out after so many milliseconds.
+    pub(super) fn set(self, after: u64, effects: &mut Effects) {
+        effects.set_timer(after, self as u64);
+    }
+
+    /// Handles the timer with this token.
+    pub(super) fn dispatch(room: &mut Room, now: Now, token: u64, effects: &mut Effects) {
+        match HANDLERS.iter().find(|(timer, _)| *timer as u64 == token) {
+            Some((_, handler)) => handler(room, now, effects),
+            None if token == RETRY_TIMER => room.delivery.on_retry_timer(now, effects),
+            None => room.on_listener_timer(now, token, effects),
+        }
+    }
+}
