@@ -2,11 +2,11 @@
 #![no_main]
 #![allow(dead_code, reason = "what became of the stanzas is for a test")]
 
-#[path = "../../crates/entities/tests/users/request/body.rs"]
+#[path = "../../crates/scenarios/tests/scenarios/request/body.rs"]
 mod body;
-#[path = "../../crates/entities/tests/users/request/scenario.rs"]
+#[path = "../../crates/scenarios/tests/scenarios/request/scenario.rs"]
 mod scenario;
-#[path = "../../crates/entities/tests/users/request/state.rs"]
+#[path = "../../crates/scenarios/tests/scenarios/request/state.rs"]
 mod state;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

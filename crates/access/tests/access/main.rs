@@ -19,15 +19,6 @@ mod regressions;
 mod run;
 mod shrink;
 
-#[path = "../../../entities/tests/users"]
-#[allow(dead_code, unused_imports, reason = "the scenarios of the entities use more of their harness")]
-mod harness {
-    pub(crate) mod client;
-    pub(crate) mod counting;
-    pub(crate) mod scenario;
-}
-
-use harness::{client, counting, scenario};
 use run::{ACTIONS_PER_SEED, Failure, run_seed};
 use shrink::shrink;
 use std::collections::{BTreeMap, BTreeSet};

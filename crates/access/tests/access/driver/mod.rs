@@ -18,11 +18,11 @@ use crate::actions::{Action, Actor};
 use crate::cast::{Device, Domain, Person, Token};
 use crate::channels::Output;
 use crate::model::{Model, Outcome};
-use crate::scenario::Scenario;
 use serde_json::Value;
 use sessions::Stream;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityCommand, InjectedBugs};
+use stentor_scenarios::Scenario;
 
 pub(crate) struct Driver {
     scenario: Scenario,

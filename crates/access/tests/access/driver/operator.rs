@@ -4,7 +4,6 @@ use super::Driver;
 use crate::actions::Content;
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use crate::scenario::{bare, key};
 use stentor_engine::EntityCommand;
 use stentor_entities::KINDS;
 use stentor_entity_core::groups::{self, GroupChange, GroupEdit, NewGroupMember};
@@ -12,6 +11,7 @@ use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::transfer::{self, export_page, export_queries};
+use stentor_scenarios::{bare, key};
 use stentor_transfer::{ExportCursor, ImportBatch, TransferMessage, TransferRecord};
 
 impl Driver {

@@ -4,7 +4,6 @@
 use super::Driver;
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use crate::scenario::bare;
 use serde_json::{Value, json};
 use stentor_engine::{
     EntityCommand, EntityEvent, EntityKey, FromSession, MemberId, PeerCommand, PeerEvent, SessionKey,
@@ -13,6 +12,7 @@ use stentor_entity_core::InboundDispatch;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::push::{PushRequest, PushResponse, PushVerdict};
 use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
+use stentor_scenarios::bare;
 use stentor_xmpp::{IqType, Stanza, ns};
 
 impl Driver {

@@ -7,12 +7,12 @@ use super::{Driver, message_id};
 use crate::actions::{AccessModel, Action, Actor, Address, Content, Sender};
 use crate::cast::Node;
 use crate::model::{ChatWith, Model};
-use crate::scenario::{bare, key};
 use stentor_engine::EntityCommand;
 use stentor_entity_core::admin_tasks::{AdminCommand, Announcement};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RemoveDevice};
 use stentor_entity_core::protocol::rooms::CreateRoom;
+use stentor_scenarios::{bare, key};
 
 const INBOX: &str = "erlang-solutions.com:xmpp:inbox:0";
 /// The time within which a failed push notification is retried.

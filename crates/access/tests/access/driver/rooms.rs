@@ -10,8 +10,8 @@ use super::stanzas::{
 use crate::actions::{Action, Actor, Affiliation, Content, Sender};
 use crate::cast::{Device, Person, Room};
 use crate::model::Model;
-use crate::scenario::bare;
 use stentor_engine::{EntityCommand, EntityKey};
+use stentor_scenarios::bare;
 use stentor_xmpp::Stanza;
 
 /// More messages than can wait for a script in a room.

@@ -4,11 +4,11 @@ use super::stanzas::{KEYWORD, PUBSUB, reaction, with_sender};
 use super::{Driver, message_id};
 use crate::actions::{Content, Sender};
 use crate::cast::{Device, Domain, Person, Token};
-use crate::scenario::key;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_entity_core::submission::StanzaSubmission;
+use stentor_scenarios::key;
 use stentor_xmpp::Stanza;
 
 impl Driver {

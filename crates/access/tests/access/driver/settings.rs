@@ -3,7 +3,6 @@
 use super::Driver;
 use crate::actions::Rule;
 use crate::cast::{Domain, Person, Room};
-use crate::scenario::{Scenario, webhook};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::cell::RefCell;
@@ -17,6 +16,7 @@ use stentor_entity_core::{
     ArchiveRetention, ComponentConfig, ComponentPrivileges, DomainRecord, DomainState, FederationConfig,
     HostProfile, HostRules,
 };
+use stentor_scenarios::{Scenario, webhook};
 use stentor_scripting::ScriptSource;
 
 /// The nickname that [`Rule::ScriptReservesNickname`] refuses.
@@ -33,7 +33,7 @@ pub(super) fn webhook_name(domain: Domain) -> &'static str {
 }
 
 pub(super) fn new_scenario(bugs: InjectedBugs) -> Scenario {
-    let mut scenario = Scenario::archiving();
+    let mut scenario = Scenario::archiving().without_golden_files();
     let hosts = scenario.hosts_mut();
     hosts.injected_bugs = bugs;
     hosts.federation = Some(FederationConfig { wait_milliseconds_max: 600_000, accepts_non_contacts: true });

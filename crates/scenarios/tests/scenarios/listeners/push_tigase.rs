@@ -1,0 +1,186 @@
+//! Tigase's extensions of push, as Siskin and Snikket use them. `scripts/test.d/push-rules` decrypts with another
+//! library.
+
+use super::push::{PHONE, ROMEO, SERVICE, says};
+use super::sleeping;
+use aes_gcm::aead::Aead;
+use aes_gcm::{Aes128Gcm, KeyInit};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_entity_core::transfer;
+use stentor_scenarios::Scenario;
+use stentor_transfer::{ImportBatch, TransferRecord};
+use stentor_xml::Element;
+use stentor_xmpp::{Stanza, ns};
+
+const KEY: &[u8; 16] = b"sixteen byte key";
+const ENCRYPT: &str = "tigase:push:encrypt:0";
+const ROOM: &str = "family@rooms.a.example";
+
+fn enables(scenario: &mut Scenario, extensions: &str) -> String {
+    let enable = format!("<enable xmlns='urn:xmpp:push:0' jid='{SERVICE}' node='n1'>{extensions}</enable>");
+    scenario.sends(PHONE, &format!("<iq type='set' id='e'>{enable}</iq>"));
+    scenario.take(PHONE).concat()
+}
+
+/// A phone that is in a room, has enabled what the apps enable and these filters, and sleeps.
+fn new_scenario(filters: &str) -> Scenario {
+    let mut scenario = Scenario::online(&[PHONE, ROMEO, SERVICE]);
+    sleeping::join(&mut scenario);
+    let key = STANDARD.encode(KEY);
+    let extensions = format!(
+        "{filters}<priority xmlns='tigase:push:priority:0'/><jingle xmlns='tigase:push:jingle:0'/>\
+         <encrypt xmlns='{ENCRYPT}' alg='aes-128-gcm' max-size='400'>{key}</encrypt>"
+    );
+    assert!(enables(&mut scenario, &extensions).contains("type='result'"));
+    scenario.loses_connection(PHONE);
+    scenario
+}
+
+/// The elements `<notification/>` that the service gets and accepts.
+fn notifications(scenario: &mut Scenario) -> Vec<Element> {
+    let mut all = Vec::new();
+    while let Some(xml) = scenario.take(SERVICE).pop() {
+        let request = Stanza::parse(&xml).unwrap();
+        let pubsub = request.child("pubsub", ns::PUBSUB).unwrap();
+        let item = pubsub.child("publish", ns::PUBSUB).unwrap().child("item", ns::PUBSUB).unwrap();
+        all.push(item.child("notification", ns::PUSH).unwrap().to_element());
+        scenario.sends(
+            SERVICE,
+            &format!("<iq to='juliet@a.example' id='{}' type='result'/>", request.id().unwrap()),
+        );
+    }
+    all
+}
+
+fn decrypt(notification: &Element) -> Value {
+    assert!(notification.child("x", ns::DATA_FORMS).is_none());
+    assert_eq!(notification.child("priority", "tigase:push:priority:0").unwrap().text(), "high");
+    let encrypted = notification.child("encrypted", ENCRYPT).unwrap();
+    assert!(encrypted.text().len() <= 400);
+    let iv: [u8; 12] = STANDARD.decode(encrypted.attribute("iv").unwrap()).unwrap().try_into().unwrap();
+    let ciphertext = STANDARD.decode(encrypted.text()).unwrap();
+    let json = Aes128Gcm::new(KEY.into()).decrypt(&iv.into(), &ciphertext[..]).unwrap();
+    serde_json::from_slice(&json).unwrap()
+}
+
+fn decrypted(scenario: &mut Scenario) -> Vec<Value> {
+    notifications(scenario).iter().map(decrypt).collect()
+}
+
+#[test]
+fn each_message_has_an_encrypted_notification() {
+    let mut scenario = new_scenario("");
+    says(&mut scenario, "1", "<body>Wherefore?</body>");
+    sleeping::says(&mut scenario, "dinner");
+    let omemo = "<encrypted xmlns='eu.siacs.conversations.axolotl'><header/><payload/></encrypted>";
+    says(&mut scenario, "2", &format!("{omemo}<body>This is encrypted.</body>"));
+    scenario.sends(ROMEO, "<presence to='juliet@a.example' type='subscribe'/>");
+    let romeo = "romeo@b.example";
+    assert_eq!(
+        decrypted(&mut scenario),
+        [
+            json!({ "unread": 1, "sender": romeo, "type": "chat", "message": "Wherefore?" }),
+            json!({ "unread": 4, "sender": ROOM, "type": "groupchat", "message": "dinner", "nickname": "romeo" }),
+            json!({ "unread": 4, "sender": romeo, "type": "chat" }),
+            json!({ "unread": 4, "sender": romeo, "type": "chat", "message": "New contact request" }),
+        ]
+    );
+    says(&mut scenario, "3", &format!("<body>{}</body>", "\"ü".repeat(1_000)));
+    let long = decrypted(&mut scenario).remove(0);
+    assert!(long["message"].as_str().is_some_and(|text| text.starts_with("\"ü\"ü") && text.ends_with('…')));
+}
+
+#[test]
+fn export_and_import_keep_the_key() {
+    let (mut pieces, _) = new_scenario("").exports("juliet@a.example");
+    pieces.retain(|piece| matches!(piece, TransferRecord::Push { .. }));
+    let mut scenario = Scenario::online(&[ROMEO, SERVICE]);
+    let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    scenario.commands(scenario.key_of("juliet@a.example"), transfer::request(&batch));
+    says(&mut scenario, "1", "<body>Wherefore?</body>");
+    assert_eq!(decrypted(&mut scenario)[0]["message"], "Wherefore?");
+}
+
+#[test]
+fn call_rings_by_voip_only_at_first() {
+    let mut scenario = new_scenario("");
+    let audio = "<description xmlns='urn:xmpp:jingle:apps:rtp:1' media='audio'/>";
+    let propose = format!("<propose xmlns='urn:xmpp:jingle-message:0' id='a1'>{audio}</propose>");
+    says(&mut scenario, "1", &propose);
+    let call = notifications(&mut scenario).remove(0);
+    assert_eq!(call.child("encrypted", ENCRYPT).unwrap().attribute("type"), Some("voip"));
+    assert_eq!(
+        decrypt(&call),
+        json!({ "unread": 1, "sender": ROMEO, "type": "call", "sid": "a1", "media": ["audio"] })
+    );
+
+    says(&mut scenario, "2", &propose);
+    scenario.take(SERVICE);
+    scenario.advance_time(61);
+    let late = notifications(&mut scenario).remove(0);
+    assert_eq!(late.child("encrypted", ENCRYPT).unwrap().attribute("type"), None);
+    assert_eq!(decrypt(&late)["type"], "chat");
+}
+
+#[test]
+fn filters_decide_what_wakes_the_phone() {
+    let rooms = |rule: &str| format!("<groupchat xmlns='tigase:push:filter:groupchat:0'>{rule}</groupchat>");
+    let muted = "<muted xmlns='tigase:push:filter:muted:0'><item jid='romeo@b.example'/></muted>";
+    for (filters, expected) in [
+        (rooms(&format!("<room jid='{ROOM}' allow='always'/>")), &["hi", "dinner", "Juliet"][..]),
+        (rooms(&format!("<room jid='{ROOM}' allow='mentioned' nick='juliet'/>")), &["hi", "Juliet"]),
+        (rooms(""), &["hi"]),
+        (muted.to_owned(), &["dinner", "Juliet"]),
+        ("<ignore-unknown xmlns='tigase:push:filter:ignore-unknown:0'/>".to_owned(), &["dinner", "Juliet"]),
+    ] {
+        let mut scenario = new_scenario(&filters);
+        says(&mut scenario, "1", "<body>hi</body>");
+        sleeping::says(&mut scenario, "dinner");
+        sleeping::says(&mut scenario, "Juliet");
+        let texts: Vec<_> =
+            decrypted(&mut scenario).iter().map(|content| content["message"].clone()).collect();
+        assert_eq!(texts, expected, "{filters}");
+    }
+}
+
+#[test]
+fn key_and_queue_survive_a_crash_without_the_text() {
+    let mut scenario = new_scenario("");
+    sleeping::says(&mut scenario, "dinner");
+    scenario.restarts();
+    scenario.connects(SERVICE);
+    scenario.command("juliet@a.example", EntityCommand::Flush);
+    scenario.advance_time(21);
+    let expected = json!({ "unread": 1, "sender": ROOM, "type": "groupchat", "nickname": "romeo" });
+    assert_eq!(decrypted(&mut scenario), [expected]);
+}
+
+#[test]
+fn unusable_extension_is_refused() {
+    let mut scenario = Scenario::online(&[PHONE]);
+    let key = STANDARD.encode(KEY);
+    for (extension, expected) in [
+        (format!("<encrypt xmlns='{ENCRYPT}' alg='rot13'>{key}</encrypt>"), "feature-not-implemented"),
+        (format!("<encrypt xmlns='{ENCRYPT}' alg='aes-128-gcm'>AAAA</encrypt>"), "16 bytes"),
+        (format!("<encrypt xmlns='{ENCRYPT}' alg='aes-128-gcm' max-size='big'>{key}</encrypt>"), "max-size"),
+        ("<muted xmlns='tigase:push:filter:muted:0'><item/></muted>".to_owned(), "bare address"),
+    ] {
+        let response = enables(&mut scenario, &extension);
+        assert!(response.contains("type='error'") && response.contains(expected), "{response}");
+    }
+}
+
+#[test]
+fn extensions_are_announced_from_level_4() {
+    for (level, expected) in [(FormatLevel::V3, 0), (FormatLevel::V4, 7)] {
+        let mut scenario = Scenario::new();
+        scenario.hosts_mut().level = level;
+        scenario.come_online(&[PHONE]);
+        let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+        scenario.sends(PHONE, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
+        assert_eq!(scenario.take(PHONE).concat().matches("tigase:push:").count(), expected);
+    }
+}

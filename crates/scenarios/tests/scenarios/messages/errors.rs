@@ -1,0 +1,181 @@
+//! Errors in response to reliable messages. They are stored as durably as the messages.
+
+use std::collections::BTreeSet;
+use stentor_engine::EntityCommand;
+use stentor_entity_core::UserLimits;
+use stentor_scenarios::{Scenario, error};
+
+const B: &str = "bob@b.example/x";
+const B2: &str = "bob@b.example/later";
+const NOBODY: &str = "nobody@a.example";
+
+fn normal(to: &str, id: &str) -> String {
+    format!("<message to='{to}' id='{id}'><body>{id}</body></message>")
+}
+
+fn assert_settled(scenario: &mut Scenario) {
+    scenario.command("bob@b.example", EntityCommand::ListSessions);
+    scenario.advance_time(20);
+    assert_eq!(scenario.log("bob@b.example"), Vec::<String>::new(), "nothing is left");
+}
+
+/// The ids of the errors that arrived.
+fn errors(got: &[String]) -> Vec<u64> {
+    let errors = got.iter().filter(|stanza| stanza.contains("type='error'"));
+    errors
+        .map(|stanza| stanza.split("id='").nth(1).unwrap().split('\'').next().unwrap().parse().unwrap())
+        .collect()
+}
+
+/// The sender's account gets the error of a refused message once, even if the client has left.
+#[test]
+fn error_reaches_the_account_once() {
+    let mut scenario = Scenario::online(&[B]);
+    scenario.enables_sm(B, true);
+    scenario.sends(B, &normal("nobody@a.example", "1"));
+    let head = "<message to='bob@b.example/x' from='nobody@a.example' type='error' id='1'>";
+    scenario.assert_received(B, &[&error(head, "cancel", "service-unavailable")]);
+    scenario.closes(B);
+    scenario.restarts();
+    scenario.connects("bob@b.example/later");
+    scenario.sends("bob@b.example/later", "<presence/>");
+    let got = scenario.take("bob@b.example/later");
+    assert_eq!(got.iter().filter(|stanza| stanza.contains("type='error' id='1'")).count(), 1, "{got:?}");
+    assert_settled(&mut scenario);
+}
+
+/// Limits with room for the errors of five messages: two errors, one offline message, and two in the outbox.
+fn small() -> Scenario {
+    let few = UserLimits { offline_messages_max: 1, errors_max: 2, outbox_max: 2, ..UserLimits::default() };
+    let mut scenario = Scenario::with_limits(few);
+    scenario.come_online(&[B]);
+    scenario.enables_sm(B, true);
+    scenario
+}
+
+/// Many more refused messages than there is room for errors. No error is lost in a crash, whoever refused the
+/// message. A message whose error has no room is not handled, and its stream can be resumed.
+#[test]
+fn full_error_store_loses_no_error() {
+    for target in [NOBODY, "bob@b.example/nobody", "who@elsewhere.example"] {
+        for crashes in [false, true] {
+            let mut scenario = small();
+            let mut sent = 0;
+            let mut ended = false;
+            while !ended && sent < 100 {
+                sent += 1;
+                scenario.sends(B, &normal(target, &sent.to_string()));
+                ended = scenario.take(B).iter().any(|got| got == "end: resource-constraint");
+            }
+            // Messages in the outbox count as accepted. Five of them have their errors, and two wait for room.
+            let accepted = if target == NOBODY { 7 } else { 5 };
+            assert_eq!((ended, sent), (true, accepted + 1), "{target}");
+            // Later messages are not handled either.
+            scenario.sends(B, &normal(NOBODY, "99"));
+            scenario.assert_received(B, &["end: resource-constraint"]);
+            scenario.loses_connection(B);
+            if crashes {
+                scenario.restarts();
+                scenario.resumes(B, 0);
+                scenario.assert_received(B, &[&format!("not resumed, handled {accepted}")]);
+                scenario.connects(B2);
+                scenario.sends(B2, "<presence/>");
+                scenario.advance_time(10);
+
+                assert_eq!(errors(&scenario.take(B2)), (1..=accepted).collect::<Vec<_>>(), "{target}");
+            } else {
+                // The client resumes and thereby acknowledges what it got. The acknowledgement makes room.
+                scenario.resumes(B, 3);
+                let got = scenario.take(B);
+                assert_eq!(got[0], format!("resumed, handled {accepted}, acknowledged 3"));
+                assert_eq!(errors(&got), (4..=accepted).collect::<Vec<_>>(), "{target}");
+                scenario.sends(B, &normal(target, &sent.to_string()));
+                assert_eq!(errors(&scenario.take(B)), [sent], "{target}");
+                scenario.acks(B, sent as u32);
+            }
+            assert_settled(&mut scenario);
+        }
+    }
+}
+
+/// A client that takes no messages gets the errors of the account's other clients, as soon as these leave no room for
+/// its own.
+#[test]
+fn client_gets_errors_left_by_other_clients() {
+    const BOT: &str = "bob@b.example/bot";
+    let mut scenario = small();
+    for id in 1..=5 {
+        scenario.sends(B, &normal(NOBODY, &id.to_string()));
+    }
+    scenario.closes(B);
+    scenario.connects(BOT);
+    scenario.enables_sm(BOT, true);
+    for id in 6..=8 {
+        scenario.sends(BOT, &normal(NOBODY, &id.to_string()));
+    }
+    let got = scenario.take(BOT);
+    assert!(got.contains(&"end: resource-constraint".to_owned()), "{got:?}");
+    scenario.loses_connection(BOT);
+    scenario.resumes(BOT, 0);
+    assert_eq!(errors(&scenario.take(BOT)), [1, 2, 3, 4, 5]);
+    scenario.acks(BOT, 5);
+    assert_eq!(errors(&scenario.take(BOT)), [6, 7]);
+    scenario.sends(BOT, &normal(NOBODY, "8"));
+    assert_eq!(errors(&scenario.take(BOT)), [8]);
+    scenario.acks(BOT, 8);
+    assert_settled(&mut scenario);
+}
+
+/// A message was refused because the recipient's queue was full. It stays refused when there is room again.
+#[test]
+fn refused_message_stays_refused() {
+    let mut scenario = small();
+    scenario.account("alice@a.example");
+    for id in 0..=7 {
+        scenario.sends(B, &normal("alice@a.example", &id.to_string()));
+    }
+    scenario.restarts();
+    scenario.come_online(&["alice@a.example/x"]);
+    scenario.connects(B2);
+    scenario.sends(B2, "<presence/>");
+    scenario.advance_time(10);
+    let got: BTreeSet<u64> = errors(&scenario.take(B2)).into_iter().collect();
+    assert_eq!(got, (1..=7).collect());
+    assert_settled(&mut scenario);
+}
+
+/// A remote server can reject a message after receiving it. The message may then be sent again, once for each error.
+#[test]
+fn message_rejected_after_delivery_may_be_resent() {
+    const A: &str = "alice@a.example/x";
+    let mut scenario = Scenario::online(&[A, B]);
+    let origin = "<origin-id xmlns='urn:xmpp:sid:0' id='1'/>";
+    let message =
+        format!("<message to='alice@a.example' type='chat' id='1'><body>1</body>{origin}</message>");
+    scenario.sends(B, &message);
+    scenario.sends(B, &message);
+    assert_eq!(scenario.take(A).len(), 1, "the second is known");
+    scenario.sends(
+        A,
+        &error("<message to='bob@b.example/x' type='error' id='1'>", "wait", "resource-constraint"),
+    );
+    scenario.sends(B, &message);
+    scenario.sends(B, &message);
+    assert_eq!(scenario.take(A).len(), 1, "it is tried once more");
+}
+
+/// Without stream management, errors are not guaranteed, and the stream continues.
+#[test]
+fn unmanaged_stream_continues_without_room_for_errors() {
+    let few = UserLimits { offline_messages_max: 0, errors_max: 0, outbox_max: 0, ..UserLimits::default() };
+    let mut scenario = Scenario::with_limits(few);
+    scenario.come_online(&[B]);
+    scenario.sends(B, &normal(NOBODY, "1"));
+    let head = "<message to='bob@b.example/x' from='nobody@a.example' type='error' id='1'>";
+    scenario.assert_received(
+        B,
+        &[&format!(
+            "{head}<error type='wait'><resource-constraint …0 of your messages are still being delivered…"
+        )],
+    );
+}

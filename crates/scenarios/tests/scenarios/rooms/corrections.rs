@@ -1,0 +1,79 @@
+//! Retracting a message also removes its other versions (XEP-0308).
+
+use super::{A, B, C, R, configures, entered, join};
+use stentor_engine::EntityCommand;
+use stentor_scenarios::Scenario;
+
+/// Sends a text under an id, as a correction if `replaces` is not empty. Returns the id that the room gives it.
+fn writes(scenario: &mut Scenario, client: &str, (id, replaces): (&str, &str), text: &str) -> String {
+    let replace = format!("<replace xmlns='urn:xmpp:message-correct:0' id='{replaces}'/>");
+    let content = format!("<body>{text}</body>{}", if replaces.is_empty() { "" } else { &replace });
+    scenario.clear();
+    scenario.sends(client, &format!("<message to='{R}' type='groupchat' id='{id}'>{content}</message>"));
+    let got = scenario.take(A).concat();
+    let named = got.split("<stanza-id ").nth(1).and_then(|rest| rest.split("id='").nth(1));
+    named.and_then(|rest| rest.split('\'').next()).expect("a stanza id").to_owned()
+}
+
+#[test]
+fn retraction_of_one_version_removes_all() {
+    let cases = [Scenario::archiving as fn() -> Scenario, Scenario::new].into_iter();
+    for (scenario, version, is_own) in cases.flat_map(|build| (0..8).map(move |n| (build, n / 2, n % 2 == 0)))
+    {
+        let mut scenario = scenario();
+        scenario.come_online(&[A, B, C]);
+        scenario.sends(A, &join("ann"));
+        configures(&mut scenario, A, &[]);
+        entered(&mut scenario, &[(B, "bob")]);
+        writes(&mut scenario, B, ("1", ""), "stays earlier");
+        // Some clients name the last correction, and not the first message.
+        let versions = [("1", ""), ("2", "1"), ("3", "1"), ("4", "3")];
+        let names = versions.map(|ids| writes(&mut scenario, B, ids, "secret"));
+        writes(&mut scenario, A, ("5", "1"), "stays of another");
+        writes(&mut scenario, B, ("1", ""), "stays later");
+        writes(&mut scenario, B, ("6", "1"), "stays corrected");
+        let name = &names[version];
+        let retract = "<retract xmlns='urn:xmpp:message-retract:1'";
+        if is_own {
+            scenario.sends(
+                B,
+                &format!("<message to='{R}' type='groupchat' id='r'>{retract} id='{name}'/></message>"),
+            );
+        } else {
+            let moderate =
+                format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{name}'>{retract}/></moderate>");
+            scenario.sends(A, &format!("<iq type='set' id='m' to='{R}'>{moderate}</iq>"));
+        }
+        scenario.sends(C, &join("carol"));
+        for text in [scenario.take(C).concat(), scenario.log_of_room(R).concat()] {
+            let counts = ["secret", "<body>stays"].map(|part| text.matches(part).count());
+            assert_eq!(counts, [0, 4], "version {version}, own: {is_own}: {text}");
+        }
+    }
+}
+
+#[test]
+fn new_account_cannot_retract_messages_of_its_removed_namesake() {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[A, C]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[]);
+    entered(&mut scenario, &[(C, "carol")]);
+    let old = writes(&mut scenario, C, ("1", ""), "essay");
+    scenario.closes(C);
+    scenario.advance_time(1);
+    scenario.command("carol@a.example", EntityCommand::RemoveAccount);
+    scenario.advance_time(1);
+    scenario.come_online(&[C]);
+    entered(&mut scenario, &[(C, "caroline")]);
+    let correction = writes(&mut scenario, C, ("2", "1"), "scribble");
+    for (name, is_refused) in [(old, true), (correction, false)] {
+        scenario.clear();
+        let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{name}'/>");
+        scenario.sends(C, &format!("<message to='{R}' type='groupchat' id='r{name}'>{retract}</message>"));
+        assert_eq!(scenario.take(C).concat().contains("<forbidden"), is_refused);
+        assert_eq!(scenario.take(A).concat().contains("<retract"), !is_refused);
+    }
+    let log = scenario.log_of_room(R).concat();
+    assert_eq!(["essay", "scribble", "predecessor"].map(|text| log.contains(text)), [true, false, false]);
+}

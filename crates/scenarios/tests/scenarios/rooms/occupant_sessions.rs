@@ -1,0 +1,177 @@
+//! The start and the end of an occupant session, when they follow each other quickly or get lost.
+
+use super::catching_up::account_is_lost;
+use super::{A, B, R, configures, join, said, says};
+use stentor_engine::{EntityEvent, EntityKey};
+use stentor_scenarios::{Scenario, bare, key};
+use stentor_xmpp::{Stanza, StanzaCondition};
+
+/// Alice and Bob are in a room of a cluster.
+fn new_scenario() -> Scenario {
+    let mut scenario = Scenario::clustered(&[A, B]);
+    scenario.sends(A, &join("ann"));
+    configures(&mut scenario, A, &[]);
+    super::entered(&mut scenario, &[(B, "bob")]);
+    scenario
+}
+
+fn leave() -> String {
+    format!("<presence type='unavailable' to='{R}/bob' id='l1'/>")
+}
+
+fn destroy(from: &str) -> String {
+    let destroy = "<destroy><reason>Over.</reason></destroy>";
+    let query = format!("<query xmlns='http://jabber.org/protocol/muc#owner'>{destroy}</query>");
+    format!("<iq type='set' id='d' from='{from}' to='{R}'>{query}</iq>")
+}
+
+/// Bob sends these stanzas, and the room does not get them. Returns them.
+fn sends_undelivered(scenario: &mut Scenario, stanzas: &[String]) -> Vec<Stanza> {
+    scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
+    scenario.sends_together(B, stanzas);
+    scenario.cut_off.take().unwrap().1
+}
+
+fn has_left(got: &[String]) -> bool {
+    got.iter().rfind(|got| got.contains("/bob'")).is_some_and(|got| got.contains("type='unavailable'"))
+}
+
+#[test]
+fn leave_response_has_the_requests_id() {
+    let mut scenario = new_scenario();
+    scenario.sends(B, &leave());
+    scenario.assert_received(B, &["<presence …type='unavailable' id='l1'>…<status code='110'/>…"]);
+    assert!(!scenario.take(A).concat().contains("'l1'"));
+}
+
+#[test]
+fn quick_return_survives_a_move_and_leaves_no_ghost() {
+    let mut scenario = new_scenario();
+    scenario.sends_together(B, &[leave(), join("bob")]);
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    assert!(!has_left(&scenario.take(B)));
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
+    scenario.closes(B);
+    assert!(has_left(&scenario.take(A)));
+}
+
+#[test]
+fn assigned_nickname_survives_a_move() {
+    let mut scenario = super::room(&[("findnickname", "1")], &[(B, "ann")]);
+    scenario.room_dies(R);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
+}
+
+/// Bob logs in again while the room moves. The cluster rejects his old session's leave presence and his join request.
+#[test]
+fn rejected_join_is_retried_with_the_whole_list() {
+    let mut scenario = new_scenario();
+    scenario.cut_off = Some((EntityKey::Room(bare(R)), Vec::new()));
+    scenario.closes(B);
+    scenario.connects(B);
+    scenario.clear();
+    scenario.sends(B, &join("bob"));
+    for stanza in scenario.cut_off.take().unwrap().1 {
+        scenario.dispatch(
+            key(B),
+            EntityEvent::Relay(stanza.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap()),
+        );
+    }
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[]);
+    scenario.advance_time(2);
+    scenario.assert_received(
+        B,
+        &["<presence …/ann'>…", "<presence …code='110'…", &said(B, "ann", "1"), "…<subject/>…"],
+    );
+}
+
+#[test]
+fn late_refusal_of_an_earlier_attempt_is_hidden() {
+    let mut scenario = new_scenario();
+    scenario.sends(B, &leave());
+    // A join right after the leave would wait for a ping, and the test would cut off that ping instead.
+    scenario.advance_time(12);
+    let first = sends_undelivered(&mut scenario, &[join("bob")]).remove(0);
+    scenario.advance_time(5);
+    assert!(scenario.take(B).concat().contains("<subject/>"));
+    let refusal = first.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap();
+    scenario.dispatch(
+        key(B),
+        EntityEvent::Relay(refusal.with(&first.child("x", stentor_xmpp::ns::MUC).unwrap())),
+    );
+    scenario.assert_received(B, &[]);
+}
+
+#[test]
+fn join_lost_with_the_account_is_retried() {
+    let mut scenario = new_scenario();
+    scenario.sends(B, &leave());
+    scenario.clear();
+    assert_eq!(sends_undelivered(&mut scenario, &[join("bob")]).len(), 1);
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B).concat();
+    assert!(got.contains("/ann'") && got.contains("code='110'") && got.contains("<subject/>"), "{got}");
+}
+
+#[test]
+fn lost_leave_is_retried() {
+    let mut scenario = new_scenario();
+    assert_eq!(sends_undelivered(&mut scenario, &[leave()]).len(), 1);
+    scenario.advance_time(5);
+    assert!(has_left(&scenario.take(A)) && has_left(&scenario.take(B)));
+}
+
+#[test]
+fn rejected_second_join_keeps_first_occupant_session() {
+    let mut scenario = new_scenario();
+    scenario.sends(B, &join("ann"));
+    scenario.assert_received(B, &["<presence …type='error'>…<conflict …"]);
+    scenario.advance_time(30);
+    scenario.sends(A, &says("1"));
+    scenario.assert_received(B, &[&said(B, "ann", "1")]);
+}
+
+#[test]
+fn occupant_is_notified_of_missed_room_destruction() {
+    let mut scenario = new_scenario();
+    scenario.send_to_room(R, &destroy(A));
+    account_is_lost(&mut scenario);
+    let got = scenario.take(B);
+    assert!(has_left(&got) && got.concat().contains("<destroy><reason>Over.</reason></destroy>"), "{got:#?}");
+    assert!(!got.concat().contains("urn:stentor"), "{got:#?}");
+}
+
+#[test]
+fn private_message_outlives_its_room() {
+    let mut scenario = new_scenario();
+    let private_message = format!("<message from='{A}' to='{R}/bob' type='chat'><body>psst</body></message>");
+    scenario.send_to_room(R, &private_message);
+    scenario.send_to_room(R, &destroy(A));
+    scenario.room_dies(R);
+    scenario.wakes_room(R);
+    scenario.advance_time(60);
+    assert_eq!(scenario.take(B).concat().matches("psst").count(), 1);
+    assert_eq!(scenario.log_of_room(R), [""; 0]);
+}
+
+#[test]
+fn read_markers_do_not_count_towards_history() {
+    let mut scenario = super::room(&[], &[]);
+    let marker = "<displayed xmlns='urn:xmpp:chat-markers:0' id='1'/><store xmlns='urn:xmpp:hints'/>";
+    for number in 0..10 {
+        scenario.sends(A, &says(&number.to_string()));
+        for _ in 0..40 {
+            scenario.sends(A, &format!("<message to='{R}' type='groupchat'>{marker}</message>"));
+        }
+    }
+    for _ in ["from memory", "from the log"] {
+        scenario.sends(B, &join("bob"));
+        let got = scenario.take(B).concat();
+        assert_eq!((got.matches("<body>").count(), got.matches("<displayed").count()), (10, 0), "{got}");
+        scenario.room_dies(R);
+    }
+}
