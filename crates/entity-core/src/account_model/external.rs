@@ -56,6 +56,7 @@ impl ExternalIdentity {
         }
     }
 
+    /// Stores the record.
     pub fn put(self, effects: &mut Effects) {
         effects.put(STATE, EXTERNAL, stored::encode(&Self { v: 1, ..self }));
     }

@@ -18,7 +18,9 @@ pub const GENERATION: &str = "generation";
 /// already have a timestamp.
 #[derive(Serialize, Deserialize)]
 pub struct AccountGeneration {
+    /// The version of the record's format.
     pub v: u8,
+    /// The time, in milliseconds since 1970 UTC.
     pub since: u64,
 }
 

@@ -25,6 +25,7 @@ pub const OMITTED_REPORTS: ExportStage = ExportStage::Omitted(REPORTS, |record| 
 /// A user's report about an address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserReport {
+    /// The version of the record's format.
     pub v: u8,
     /// When it was made, in milliseconds since 1970 UTC.
     pub at: u64,

@@ -60,6 +60,7 @@ pub struct TraceView {
 /// A message, as one side has seen it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TraceEvent {
+    /// The side that has seen it.
     pub side: TraceDirection,
     /// The id that the sender's client gave it.
     pub id: Option<String>,
@@ -67,6 +68,7 @@ pub struct TraceEvent {
     pub at: u64,
     /// Its entry in this side's log.
     pub entry: Option<u64>,
+    /// How far its delivery has come.
     #[serde(rename = "fate")]
     pub state: DeliveryState,
     /// When a client was woken for it.
@@ -76,7 +78,9 @@ pub struct TraceEvent {
 /// The direction of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TraceDirection {
+    /// The account has sent it.
     Sent,
+    /// The account has received it.
     Received,
     /// It is the error for a message that was sent.
     Bounced,

@@ -39,6 +39,7 @@ use outbox::Outbox;
 use stentor_engine::{EntityKey, InjectedBugs};
 use unsettled::UnsettledEntries;
 
+/// An entity's part in reliable delivery: its outbox, and what it knows of the messages that it has accepted.
 #[derive(Debug)]
 pub struct ReliableDelivery {
     key: EntityKey,

@@ -42,6 +42,7 @@ struct IndexState {
     built_to: Option<Box<str>>,
 }
 
+/// The counts of a directory's listings, and the progress of building its index.
 #[derive(Debug, Default)]
 pub struct DirectoryIndex {
     state: IndexState,

@@ -42,6 +42,7 @@ pub struct DirectoryPager<L> {
 }
 
 impl<L: DirectoryEntry> DirectoryPager<L> {
+    /// A pager for the requested page, which has read nothing yet.
     pub fn new(source: PageSource, rsm_request: RsmRequest<Box<str>>) -> Self {
         let is_unbounded = (rsm_request.after.is_none(), rsm_request.before.is_none());
         Self { source, page: rsm_request, is_unbounded, entries: Vec::new(), has_more: false }

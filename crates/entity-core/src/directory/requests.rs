@@ -13,6 +13,7 @@ const CONCURRENT_READS_MAX: usize = 16;
 
 /// The continuation that a service runs when the store has responded.
 pub enum DirectoryQuery<R, S> {
+    /// A request that waits for its results.
     Request(R),
     /// A step of the service's own work.
     Internal(S),
@@ -23,6 +24,7 @@ pub enum DirectoryQuery<R, S> {
 pub struct RequestQueue<R, S> {
     /// Each with the number of reports before it.
     queued: VecDeque<(u64, R)>,
+    /// The pending store queries.
     pub queries: PendingQueries<DirectoryQuery<R, S>>,
 }
 

@@ -39,6 +39,7 @@ enum GroupTask {
     Resume,
 }
 
+/// The entity that stores the groups of a host, and sends their changes to its accounts and rooms.
 #[derive(Debug)]
 pub struct GroupService {
     key: EntityKey,

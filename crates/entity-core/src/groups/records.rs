@@ -165,6 +165,7 @@ impl StoredGroup {
 /// The record by which a room belongs to the group with the same localpart.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RoomClaim {
+    /// The version of the record's format.
     pub v: u8,
     /// The group's host.
     pub host: String,

@@ -62,6 +62,7 @@ pub fn publish_options(payload: &Element) -> Result<Option<SubmittedForm>, PubSu
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     v: u8,
+    /// The node's configuration.
     #[serde(default)]
     pub config: NodeConfig,
     /// The number of its items.

@@ -83,6 +83,7 @@ impl ChatFolder {
         }
     }
 
+    /// The folder with this name.
     pub fn parse(name: &str) -> Option<Self> {
         [Self::Inbox, Self::Archive, Self::Bin].into_iter().find(|folder| folder.name() == name)
     }

@@ -11,6 +11,7 @@ as_json! { "urn:stentor:groups:1";
 /// Notifies an account of everything that a group gives it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupUpdate {
+    /// The group's id.
     pub id: String,
     /// The version of the host's groups. An account ignores one that is older than the last.
     pub version: u64,
@@ -36,8 +37,11 @@ pub struct GroupMembership {
 /// An account has stored an [`GroupUpdate`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupUpdateAck {
+    /// The group's id.
     pub id: String,
+    /// The version of the update.
     pub version: u64,
+    /// The account's localpart.
     pub local: String,
     /// The number of contacts for which its roster had no room. `None` if the account cannot be a member.
     pub missing: Option<usize>,
@@ -46,12 +50,14 @@ pub struct GroupUpdateAck {
 /// Notifies a group's room of its name, and of some of its members.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupRoomUpdate {
+    /// The group's host.
     pub host: String,
     /// The version of the host's groups, as in [`GroupUpdate`].
     pub version: u64,
     /// See [`crate::groups::GroupRecord::created`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u64>,
+    /// The group's name.
     pub name: String,
     /// False if the group has no room any more. Then none is created.
     pub is_wanted: bool,
@@ -67,7 +73,9 @@ pub struct GroupRoomUpdate {
 /// A room has stored a [`GroupRoomUpdate`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupRoomUpdateAck {
+    /// The group's id.
     pub id: String,
+    /// The version of the update.
     pub version: u64,
     /// The localparts in the update.
     pub people: Vec<String>,
@@ -78,6 +86,7 @@ pub struct GroupRoomUpdateAck {
 /// A group's room has lost something that the group may have given it. It is a reliable message, from format level 3.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupRoomLoss {
+    /// The group's id.
     pub id: String,
     /// The localpart of somebody who has no affiliation any more. `None` if the room has ended.
     pub local: Option<String>,
@@ -86,6 +95,8 @@ pub struct GroupRoomLoss {
 /// A member's account was removed. It is a reliable message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupMemberRemoval {
+    /// The group's id.
     pub id: String,
+    /// When the account was created, as in its [`GroupMembership`].
     pub created: u64,
 }

@@ -16,6 +16,7 @@ pub const PROBE_ID_PREFIX: &str = "still-here-";
 
 /// An element between a room and the account of an occupant. A stanza has at most one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the sentences of a variant explain its fields")]
 pub enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
@@ -186,6 +187,7 @@ elements! { NS;
 /// Between a room and the entity of another server, about the room's presence. That entity stores nothing. So it can
 /// confirm only a *round* whose beginning it has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the sentences of a variant explain its fields")]
 pub enum PresenceReceipt {
     /// From the room, together with the first presence of this round.
     Begin(u64),

@@ -6,15 +6,19 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::LogId;
 use stentor_xmpp::{BareJid, Jid};
 
+/// The namespace of these elements.
 pub const NS: &str = "urn:stentor:subscriptions:1";
 
 /// An account's subscription to a room. The room sends it as a reliable message, and the account stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RoomSubscription {
+    /// The room's address.
     pub room: String,
+    /// The subscriber's nickname.
     pub nick: String,
     /// True once it has ended. It then stays until the messages of its time are delivered.
     pub is_over: bool,
+    /// The messages that the account may read.
     pub log: RoomLogRange,
     /// The parts of `log` during which the account did not subscribe, the oldest first. They need format level 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -24,7 +28,9 @@ pub struct RoomSubscription {
 /// The messages between the end of a subscription and the start of the next: those after `after`, up to `last`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct SubscriptionGap {
+    /// The last message before the gap.
     pub after: u64,
+    /// The last message in the gap.
     pub last: u64,
 }
 
@@ -48,11 +54,13 @@ impl RoomSubscription {
 /// The part of a room's log that a subscriber may read. Entries are named by their numbers.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct RoomLogRange {
+    /// The key of the ids by which clients know the entries.
     pub ids: ArchiveIdCipher,
     /// The wanted nodes, with a bit for each.
     pub nodes: u16,
     /// The range begins after `start`, and ends with `last`. Only a notice from the room moves `last`.
     pub start: u64,
+    /// The last entry of the range.
     pub last: u64,
     /// A client has acknowledged all messages up to here.
     pub position: u64,

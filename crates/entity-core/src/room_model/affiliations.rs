@@ -10,11 +10,14 @@ use stentor_xmpp::BareJid;
 /// The stored affiliation of somebody.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AffiliationRecord {
+    /// The version of the record's format.
     pub v: u8,
+    /// The affiliation.
     pub affiliation: RoomAffiliation,
     /// The reserved nickname. Nobody else may use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nick: Option<String>,
+    /// The reason that was given for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// True if the person is a member only because somebody has invited him, and has not entered yet.

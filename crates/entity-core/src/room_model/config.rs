@@ -35,9 +35,13 @@ pub const NODE_FIELD_LEVEL: FormatLevel = FormatLevel::V4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PrivateMessagePolicy {
+    /// Every occupant.
     Anyone,
+    /// Participants and moderators.
     Participants,
+    /// Only moderators.
     Moderators,
+    /// Nobody.
     None,
 }
 
@@ -58,8 +62,11 @@ impl PrivateMessagePolicy {
 #[serde(default)]
 pub struct RoomConfig {
     v: u8,
+    /// The room's name. It may be empty.
     pub name: String,
+    /// The room's description.
     pub description: String,
+    /// The language of the discussion.
     pub language: String,
     /// True if every participant may change the subject. If not, only moderators may.
     pub is_subject_open: bool,
@@ -67,6 +74,7 @@ pub struct RoomConfig {
     pub finds_nicknames: bool,
     /// True if members may invite others to a members-only room.
     pub members_invite: bool,
+    /// Who may send private messages.
     pub private_messages: PrivateMessagePolicy,
     /// `None` if only the server's limit applies.
     pub(crate) occupants_max: Option<usize>,
@@ -80,12 +88,15 @@ pub struct RoomConfig {
     pub is_public: bool,
     /// True if the room stays when the last occupant leaves.
     pub is_persistent: bool,
+    /// True if only occupants with voice may speak.
     pub is_moderated: bool,
+    /// True if only members may enter.
     pub is_members_only: bool,
     pub(crate) is_password_protected: bool,
     pub(crate) password: String,
     /// True if everybody in the room sees the addresses of the others. If not, only moderators do.
     pub is_non_anonymous: bool,
+    /// The most messages that somebody gets on entering.
     pub history_max: usize,
     /// True if old messages can be read by everybody who may enter.
     pub is_archived: bool,
@@ -263,10 +274,15 @@ const WHOIS: &[&str] = &["moderators", "anyone"];
 /// A field of the form with its current value.
 #[derive(Clone, Debug)]
 pub struct RoomConfigField {
+    /// The field's `var`.
     pub name: &'static str,
+    /// The field's type (XEP-0004 3.3).
     pub kind: &'static str,
+    /// The text that people read.
     pub label: &'static str,
+    /// The values from which a list lets people choose.
     pub options: &'static [&'static str],
+    /// The current values.
     pub values: Vec<String>,
 }
 

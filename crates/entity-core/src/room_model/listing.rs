@@ -11,8 +11,11 @@ use stentor_engine::Collection;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoomListing {
+    /// The room's name. It may be empty.
     pub name: String,
+    /// The room's description.
     pub description: String,
+    /// The language of the discussion.
     pub language: String,
     /// True if the room is shown to everybody.
     pub is_public: bool,

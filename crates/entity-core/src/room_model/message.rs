@@ -13,6 +13,7 @@ use stentor_xmpp::{BareJid, Stanza, ns};
 /// A groupchat message in the room's log.
 #[derive(Clone, Debug)]
 pub struct RoomMessage {
+    /// Its entry in the log.
     pub id: LogId,
     /// The message before it. Zero if there is none, or it is not known.
     pub after: LogId,

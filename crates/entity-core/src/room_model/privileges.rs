@@ -9,9 +9,13 @@ use stentor_xmpp::StanzaCondition;
 pub enum RoomAffiliation {
     /// Banned.
     Outcast,
+    /// No relation.
     None,
+    /// May enter a members-only room.
     Member,
+    /// May ban people, and change the list of members.
     Admin,
+    /// May also configure and destroy the room.
     Owner,
 }
 
@@ -21,15 +25,20 @@ pub enum RoomAffiliation {
 pub enum OccupantRole {
     /// Not in the room.
     None,
+    /// May read, but has no voice.
     Visitor,
+    /// May speak.
     Participant,
+    /// May also kick occupants, and grant voice.
     Moderator,
 }
 
 /// Somebody's affiliation and role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OccupantPrivileges {
+    /// The person's affiliation.
     pub affiliation: RoomAffiliation,
+    /// The person's role.
     pub role: OccupantRole,
 }
 

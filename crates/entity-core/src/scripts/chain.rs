@@ -39,6 +39,7 @@ pub struct HookInvocation<'a> {
     pub predicate: &'a dyn Fn(&Script) -> bool,
     /// The stanza that waits if a script calls a web service. Events have none.
     pub stanza: Option<&'a Stanza>,
+    /// The context that the hooks get.
     pub context: Value,
 }
 
@@ -52,6 +53,7 @@ impl<'a> HookInvocation<'a> {
 /// The combined decision of the scripts.
 #[derive(Default)]
 pub struct HookDecision {
+    /// What happens to the stanza.
     pub verdict: FilterVerdict,
     /// The name of the script, if the verdict is to drop the stanza.
     pub dropped_by: Option<String>,
@@ -74,8 +76,11 @@ impl HookDecision {
 
 /// The destination for the values that scripts store in an entity, and for its timers.
 pub struct ScriptWriter<'a, 'b> {
+    /// The time of the event.
     pub now: Now,
+    /// The collection of the values.
     pub collection: Collection,
+    /// The effects of the listener.
     pub out: &'a mut ListenerEffects<'b>,
 }
 

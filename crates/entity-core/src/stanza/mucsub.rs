@@ -6,11 +6,17 @@ use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
 /// A kind of event. Its value is its bit in a set of nodes, and is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MucSubNode {
+    /// Groupchat messages.
     Messages = 1,
+    /// The presence of occupants.
     Presence = 2,
+    /// Changes of affiliations.
     Affiliations = 4,
+    /// New and ended subscriptions.
     Subscribers = 8,
+    /// Changes of the configuration.
     Config = 16,
+    /// Changes of the subject.
     Subject = 32,
 }
 
@@ -29,6 +35,7 @@ impl MucSubNode {
         }
     }
 
+    /// True if this node is in the set `nodes`.
     pub fn is_in(self, nodes: u16) -> bool {
         nodes & self as u16 != 0
     }

@@ -15,6 +15,7 @@ pub enum IqResponse {
     Deferred,
 }
 
+/// The response to a request, or the error that refuses it.
 pub type IqResult = Result<IqResponse, StanzaError>;
 
 /// A stanza was accepted, or is refused with an error.

@@ -12,23 +12,31 @@ use stentor_xmpp::ns;
 /// The content of an entity's service discovery.
 #[derive(Debug, Default)]
 pub struct DiscoInfo<'a> {
+    /// Its identities.
     pub identities: Vec<DiscoIdentity<'a>>,
+    /// The namespaces of its features.
     pub features: BTreeSet<&'a str>,
+    /// Its forms of extended information.
     pub forms: Vec<DiscoForm<'a>>,
 }
 
 /// An identity (XEP-0030 3.1). The order of the fields is the sort order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DiscoIdentity<'a> {
+    /// The category, such as `server`.
     pub category: &'a str,
+    /// The type within the category.
     pub kind: &'a str,
+    /// The language of the name. It may be empty.
     pub lang: &'a str,
+    /// The name. It may be empty.
     pub name: &'a str,
 }
 
 /// A form of extended information (XEP-0128).
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DiscoForm<'a> {
+    /// The value of `FORM_TYPE`.
     pub form_type: &'a str,
     /// Fields without `FORM_TYPE`: names and values.
     pub fields: Vec<(&'a str, Vec<&'a str>)>,

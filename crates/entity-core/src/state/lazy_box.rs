@@ -14,6 +14,7 @@ pub trait ConstEmpty: Default + 'static {
 }
 
 impl<T> LazyBox<T> {
+    /// A box with this value.
     pub fn new(value: T) -> Self {
         Self(Some(Box::new(value)))
     }

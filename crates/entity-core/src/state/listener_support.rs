@@ -27,11 +27,13 @@ impl fmt::Debug for ListenerStates {
 }
 
 impl ListenerStates {
+    /// The value of this type, if there is one.
     pub fn get<T: Any>(&self) -> Option<&T> {
         let node = self.0.as_deref()?;
         node.state.downcast_ref().or_else(|| node.next.get())
     }
 
+    /// The value of this type for a change, if there is one.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
         let node = self.0.as_deref_mut()?;
         node.state.downcast_mut().or_else(|| node.next.get_mut())
@@ -45,6 +47,7 @@ impl ListenerStates {
         self.get_mut().expect("it was just added")
     }
 
+    /// Drops the value of this type.
     pub fn remove<T: Any>(&mut self) {
         match &mut self.0 {
             Some(node) if node.state.is::<T>() => *self = std::mem::take(&mut node.next),
@@ -57,10 +60,12 @@ impl ListenerStates {
 /// A listener's verdict on a stanza that is about to be accepted.
 #[derive(Debug, Default)]
 pub enum FilterVerdict {
+    /// It passes unchanged.
     #[default]
     Pass,
     /// It passes, and differs from what its client would send again.
     Changed,
+    /// Its sender gets this error.
     Reject(StanzaError),
     /// It goes nowhere, and its sender gets no error.
     Drop,
@@ -77,10 +82,12 @@ pub struct ListenerEffects<'a> {
 }
 
 impl ListenerEffects<'_> {
+    /// Writes a record of the entity.
     pub fn put(&mut self, collection: Collection, key: impl Into<Box<str>>, value: impl Into<Bytes>) {
         self.effects.put(collection, key, value);
     }
 
+    /// Deletes a record of the entity.
     pub fn delete(&mut self, collection: Collection, key: impl Into<Box<str>>) {
         self.effects.delete(collection, key);
     }

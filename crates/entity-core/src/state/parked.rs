@@ -26,8 +26,11 @@ pub const ROOM_HOLD_MAX: u64 = 3_000;
 /// A client of the account whose stanzas wait.
 #[derive(Clone, Copy, Debug)]
 pub struct ParkedClient {
+    /// The client's session.
     pub session: SessionKey,
+    /// The number of the session's attachment.
     pub attachment: u64,
+    /// True if its stream has stream management (XEP-0198).
     pub is_managed: bool,
     /// True if its stream can be resumed. Then the client sends again what waits here.
     pub is_resumable: bool,
@@ -171,6 +174,7 @@ impl ParkedStanzas {
         self.queues.len()
     }
 
+    /// True if no stanza is parked.
     pub fn is_empty(&self) -> bool {
         self.queues.is_empty()
     }

@@ -62,14 +62,17 @@ impl<T> PendingQueries<T> {
         if self.count(predicate) < max { Ok(()) } else { Err(limit::full(what, max)) }
     }
 
+    /// True if no query is pending.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
+    /// The continuations of the pending queries.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|(_, continuation)| continuation)
     }
 
+    /// The continuations of the pending queries, for a change.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.0.iter_mut().map(|(_, continuation)| continuation)
     }

@@ -20,6 +20,7 @@ pub struct ImportState {
     v: u8,
     source: Box<str>,
     pieces: u64,
+    /// True once the last batch is stored.
     pub is_finished: bool,
     /// The node of an account to which the last piece belonged, and its size in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]

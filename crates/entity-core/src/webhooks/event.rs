@@ -175,9 +175,11 @@ impl EventText<'_> {
 /// A change from which a source builds an event.
 #[derive(Debug)]
 pub struct EventDraft<'a> {
+    /// The kind of event.
     pub kind: WebhookEventKind,
     /// The fields that every webhook gets.
     pub data: Value,
+    /// The text, for the webhooks that are configured to get it.
     pub text: Option<EventText<'a>>,
     /// Identifies a change that its source may see twice. Both events then have the same id.
     pub identity: Option<String>,

@@ -36,6 +36,7 @@ mod timer {
     pub(super) const ORPHAN: u64 = 1;
 }
 
+/// The entity that stores the events of a webhook until its receiver has them.
 #[derive(Debug)]
 pub struct WebhookQueue {
     key: EntityKey,

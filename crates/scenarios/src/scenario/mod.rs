@@ -40,10 +40,12 @@ pub const SENDERS_RETENTION_SECONDS: u64 = 300;
 /// Users, their store and their clients.
 pub struct Scenario {
     hosts: Arc<Hosts>,
+    /// The store of all entities.
     pub memory: MemoryStore,
     shells: BTreeMap<EntityKey, Shell<AnyEntity>>,
     events: VecDeque<(EntityKey, EntityEvent)>,
     timers: Vec<(u64, EntityKey, u64)>,
+    /// The clients, by their addresses.
     pub clients: BTreeMap<String, TestClient>,
     replies: Vec<CommandReply>,
     /// The commands for connections to remote servers.
@@ -81,7 +83,9 @@ pub struct Scenario {
     /// Epochs of users that have moved. All others have epoch 1.
     epochs: BTreeMap<EntityKey, Epoch>,
     serial: u64,
+    /// The number of batches that were committed.
     pub batches: u64,
+    /// The virtual clock.
     pub now: Now,
     /// `None` if the output is not compared with the golden files.
     golden: Option<golden::GoldenRecorder>,
@@ -103,6 +107,7 @@ impl Scenario {
         Self::with_archive(UserLimits::default(), ArchiveRetention::Days(days))
     }
 
+    /// A scenario with the hosts of [`Scenario::new`], and these limits.
     pub fn with_limits(limits: UserLimits) -> Self {
         Self::with_archive(limits, ArchiveRetention::Off)
     }
@@ -154,6 +159,7 @@ impl Scenario {
         scenario
     }
 
+    /// Creates the missing accounts of these clients. Each client connects, requests the roster, and becomes available.
     pub fn come_online(&mut self, clients: &[&str]) {
         for client in clients {
             let bare = bare(client);
@@ -167,6 +173,7 @@ impl Scenario {
         self.clear();
     }
 
+    /// Creates an account.
     pub fn account(&mut self, jid: &str) {
         let reply = self.command(jid, EntityCommand::CreateAccount("{}".into()));
         assert_eq!(reply, CommandReply::Done, "{jid} is made");
@@ -181,6 +188,7 @@ impl Scenario {
         self.clear();
     }
 
+    /// Sends a command to an account, and returns its reply.
     pub fn command(&mut self, jid: &str, command: EntityCommand) -> CommandReply {
         self.commands(key(jid), command)
     }
@@ -226,6 +234,7 @@ impl Scenario {
         self.send_session_event(client, |attachment| attachment.enable(stream, resume, None).unwrap());
     }
 
+    /// A client sends a stanza.
     pub fn sends(&mut self, client: &str, xml: &str) {
         self.sends_together(client, &[xml.to_owned()]);
     }
@@ -506,10 +515,12 @@ impl Scenario {
     }
 }
 
+/// The bare JID of an address.
 pub fn bare(jid: &str) -> BareJid {
     BareJid::parse(jid.split('/').next().unwrap()).unwrap()
 }
 
+/// The key of an address's account.
 pub fn key(jid: &str) -> EntityKey {
     EntityKey::User(bare(jid))
 }

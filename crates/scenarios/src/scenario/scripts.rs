@@ -9,6 +9,7 @@ use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptService
 use stentor_entity_core::scripts::{CompiledScript, HookCall, Script, ScriptHook, ScriptManifest};
 use stentor_xmpp::{IqType, Stanza};
 
+/// A hook of a script, written in Rust.
 pub type Hook = fn(&mut HookCall) -> Result<Value, String>;
 
 #[derive(Debug)]

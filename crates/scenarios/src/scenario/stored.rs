@@ -80,6 +80,7 @@ impl super::Scenario {
         self.records_of(&key(owner), collection)
     }
 
+    /// The number of an entity's records in a collection.
     pub fn records_of(&self, owner: &EntityKey, collection: Collection) -> usize {
         match self.memory.query(owner, &StoreQuery::Records { collection, after: None, limit: 10_000 }) {
             QueryResult::Records(records) => records.len(),
@@ -92,6 +93,7 @@ impl super::Scenario {
         self.log_of(&key(owner))
     }
 
+    /// The entries of an entity's log, as text.
     pub fn log_of(&self, owner: &EntityKey) -> Vec<String> {
         let query = StoreQuery::LogAfter { after: LogId(0), limit: 10_000 };
         match self.memory.query(owner, &query) {

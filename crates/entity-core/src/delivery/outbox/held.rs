@@ -10,6 +10,7 @@ use stentor_xmpp::Stanza;
 /// A message of the outbox that waits for [`ReliableDelivery::release`].
 #[derive(Clone, Copy, Debug)]
 pub struct HeldForward {
+    /// Its entry in the log.
     pub id: LogId,
     previous: Option<LogId>,
 }

@@ -63,6 +63,7 @@ pub(super) struct Outbox {
 /// A message to be sent.
 #[derive(Debug)]
 pub struct OutgoingMessage {
+    /// The message.
     pub stanza: Stanza,
     /// The client's stream, and the number of the stanza in it.
     pub stream_position: Option<(StreamId, u64)>,
@@ -84,7 +85,9 @@ impl OutgoingMessage {
 /// A settled entry. Only the archive still needs it.
 #[derive(Debug)]
 pub struct SettledEntry {
+    /// Its id in the log.
     pub id: LogId,
+    /// True if it stays in the log.
     pub is_archived: bool,
     /// The key that identifies its message if the client sends it again.
     pub dedup_key: Option<DedupKey>,
