@@ -8,7 +8,7 @@
 //! An [`OwnerImportPlan`] takes the records of one owner out of the spool. A second run skips the messages that are
 //! imported already, according to the [`ImportHistory`].
 //!
-//! This crate knows none of Stentor's stored formats, and `entities` knows no format of another server. The commands
+//! This crate knows none of Stentor's stored formats, and the entities know no format of another server. The commands
 //! are in `crates/server/src/cli/transfer/` (`docs/decisions/0033-import.md`).
 
 mod archives;

@@ -13,14 +13,14 @@
 //! 1. `stream/src/authentication.rs` runs the SASL exchange of the crate `auth`. It requests the account's keys, which
 //!    `runtime/src/credentials.rs` reads from the store without loading the user entity. Password hashing runs on
 //!    threads for blocking work.
-//! 2. `<bind/>` or `<resume/>` is a request to the user entity (`entities/src/user/sessions/events.rs`). If the
+//! 2. `<bind/>` or `<resume/>` is a request to the user entity (`accounts/src/user/sessions/events.rs`). If the
 //!    resource is in use, the newer client gets it, and the older stream ends with `<conflict/>` (RFC 6120 7.7.2.2).
 //! 3. The session moves to the arbiter of its user, and stays there.
 //!
 //! `session/login_policy.rs` decides whether an authenticated login may proceed. The web pages call it too.
 //!
 //! If the domain has a login provider, such as an LDAP directory, `session/providers.rs` calls it instead of reading
-//! keys. The first login stores an account without keys (`entities/src/user/account/external.rs`). Message delivery
+//! keys. The first login stores an account without keys (`accounts/src/user/account/external.rs`). Message delivery
 //! never calls a provider.
 //!
 //! In a login storm, logins are admitted in the order of their arrival, between the work for connected clients

@@ -1,5 +1,5 @@
 //! RFC 6121 between people whose accounts and clients are at different members of a cluster. Each client must get
-//! exactly the expected stanzas. The tests of `entities` cover the rules in full. Here, everything passes through
+//! exactly the expected stanzas. The scenarios cover the rules in full. Here, everything passes through
 //! streams and links, and no client is at the member of its account.
 
 mod delivery;

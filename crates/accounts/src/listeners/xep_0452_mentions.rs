@@ -1,4 +1,5 @@
-//! The account's side of XEP-0452 MUC Mention Notifications: deletes the notifications that a room withdraws.
+//! XEP-0452 MUC Mention Notifications, version 0.2.2, in the mentioned account: deletes the notifications that a room
+//! withdraws.
 
 use crate::user::{AccountListener, AccountView, FilterStage, FilterStep};
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@
 //! anybody could fill the store by inventing addresses. It *delegates* the error to the entity of its host, and holds
 //! its replies to inbound streams until the host has stored the error. If it is lost before, the stream retransmits the
 //! message. For a message to a service or from a banned sender, the stream itself delivers the error to the host
-//! (`remote/arrival.rs`).
+//! (`hosts/arrival.rs`).
 
 use super::ReliableDelivery;
 use crate::Hosts;

@@ -2,8 +2,8 @@
 //! items. It takes requests, and returns decisions. Each item is a record in the store ([`item`]), so a node with
 //! thousands of items takes no more memory than an empty one.
 //!
-//! A person's nodes are records of that person's [`stentor_accounts::User`] (XEP-0163). A node of a publish-subscribe service is
-//! an entity of its own, [`stentor_nodes::ServiceNode`].
+//! A person's nodes are records of that person's account (XEP-0163). A node of a publish-subscribe service is an
+//! entity of its own, in the crate `nodes`.
 
 pub mod address;
 pub mod changes;

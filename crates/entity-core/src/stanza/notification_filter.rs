@@ -1,6 +1,6 @@
 //! Decides by their content which stanzas a person wants to see when no client is open. It leaves out typing notices,
 //! receipts, markers, reactions, corrections, presence, errors, the history of rooms, and everything from the own
-//! account. An account adds its own rules (`user/notifications.rs`).
+//! account. An account adds its own rules (`accounts/src/user/notifications.rs`).
 
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::{BareJid, IqType, MessageType, PresenceType, Stanza, StanzaKind, ns};

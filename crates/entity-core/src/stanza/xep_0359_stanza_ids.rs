@@ -1,4 +1,4 @@
-//! XEP-0359 Unique and Stable Stanza IDs: adds an archive's id to a message, and removes forged ids.
+//! XEP-0359 Unique and Stable Stanza IDs, version 0.7.0: adds an archive's id to a message, and removes forged ids.
 
 use crate::Hosts;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};

@@ -1,4 +1,4 @@
-//! Support for [listeners](stentor_accounts::listeners) that accounts and rooms share.
+//! Support for listeners that accounts and rooms share.
 
 use bytes::Bytes;
 use std::any::Any;

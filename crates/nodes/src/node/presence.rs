@@ -1,6 +1,6 @@
 //! Sends the last item to subscribers when they come online (XEP-0060 8.2, `on_sub_and_presence`). The node asks the
 //! accounts of its subscribers to report this. They then send it the presence of each client that becomes available
-//! (`listeners/pep/followed.rs`).
+//! (`accounts/src/listeners/pep/followed.rs`).
 
 use super::ServiceNode;
 use stentor_engine::{Effects, EntityKey, Now};

@@ -1,4 +1,4 @@
-//! Reports to a room whether the peer has handled its presence (`room/occupants/unconfirmed.rs`).
+//! Reports to a room whether the peer has handled its presence (`rooms/src/room/occupants/unconfirmed.rs`).
 
 use super::RemoteDomain;
 use std::collections::{BTreeSet, HashMap};

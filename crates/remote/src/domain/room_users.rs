@@ -1,6 +1,6 @@
 //! Users whose clients are in rooms of the remote domain. When a connection to the domain breaks, they are notified,
 //! because the rooms may have removed them. They are notified again when the domain can be reached. A user then asks
-//! the rooms itself (`stentor_accounts::user`, XEP-0410), which also opens the next connection.
+//! the rooms itself (`accounts/src/user/rooms/`, XEP-0410), which also opens the next connection.
 //!
 //! Users also report which of their messages the rooms have sent back to them.
 

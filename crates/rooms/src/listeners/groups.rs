@@ -1,5 +1,5 @@
-//! The room of a [group](stentor_entity_core::groups). The group creates it, and decides who is a member. It has no owner, unless an
-//! operator names one.
+//! The room of a [group](stentor_entity_core::groups). The group creates it, and decides who is a member. It has no
+//! owner, unless an operator names one.
 
 use crate::room::{RoomFact, RoomListener, RoomView};
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! XEP-0163 Personal Eventing Protocol, version 1.2.2: every account has nodes of its own, as in XEP-0060, for
 //! avatars, encryption keys and bookmarks. This module selects the handler of each request. The handlers are in
-//! this folder, and the rules for all nodes in `pubsub/model`.
+//! this folder, and the rules for all nodes in `entity-core/src/node_model/`.
 //!
 //! Not here: last items for contacts on other servers who come online while the owner has no client online, nodes of
 //! nodes, publishers other than the owner, subscription options, and the address of the client that published (4.3.1,

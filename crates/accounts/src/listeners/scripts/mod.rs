@@ -1,4 +1,4 @@
-//! Runs operators' [scripts](stentor_entity_core::scripts) in accounts and rooms.
+//! Runs operators' [scripts](stentor_entity_core::scripts) in accounts.
 
 mod account;
 mod claims;

@@ -1,4 +1,4 @@
-//! The events of accounts and rooms for [webhooks](stentor_entity_core::webhooks).
+//! The events of accounts for [webhooks](stentor_entity_core::webhooks).
 
 mod account;
 mod lost_clients;

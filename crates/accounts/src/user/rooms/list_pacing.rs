@@ -1,5 +1,5 @@
 //! Rooms of this server send a ping to a client after each chunk of a long list, to find out when it has arrived
-//! (`room/lists.rs`). The client's user responds to the ping when there is room for the next chunk. So the client
+//! (`rooms/src/room/occupants/lists.rs`). The client's user responds to the ping when there is room for the next chunk. So the client
 //! itself need not respond, and never has more unacknowledged stanzas than its limit allows.
 
 use crate::user::User;

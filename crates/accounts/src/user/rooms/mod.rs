@@ -18,7 +18,7 @@ use xep_0410_remote_rooms::RemoteOccupants;
 pub(crate) use journal::JOURNAL;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
-/// The user's part in XEP-0045. The rest is in [`stentor_rooms::room`].
+/// The user's part in XEP-0045. The rest is in the crate `rooms`.
 pub(crate) const MUC: ProtocolFeature = ProtocolFeature {
     on_timer: |user, _, timer, _| {
         if timer == UserTimer::RoomCatchUp {
