@@ -1,10 +1,9 @@
 //! The permitted dependencies between crates, and the purity of the pure crates.
 
 use crate::assert_none;
-use crate::repository::{members, root, rust_files, short};
+use crate::repository::{cargo_tree, members, rust_files, short};
 use cargo_metadata::DependencyKind;
 use std::collections::BTreeSet;
-use std::process::Command;
 
 /// Each crate, with the crates of this repository that it may use.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -16,37 +15,70 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("auth", &["xmpp"]),
     ("stream", &["auth", "xml", "xmpp"]),
     ("engine", &["xml", "xmpp"]),
-    ("entities", &["auth", "engine", "transfer", "upload", "xml", "xmpp"]),
-    ("scripting", &["entities", "xml", "xmpp"]),
+    ("entity-core", &["engine", "transfer", "upload", "xml", "xmpp"]),
+    // The kinds of entity know each other only by the elements and records in the core.
+    ("accounts", &["auth", "engine", "entity-core", "transfer", "upload", "xml", "xmpp"]),
+    ("rooms", &["engine", "entity-core", "transfer", "xml", "xmpp"]),
+    ("nodes", &["engine", "entity-core", "transfer", "xml", "xmpp"]),
+    ("remote", &["engine", "entity-core", "xml", "xmpp"]),
+    // Of the server's crates, only the program uses it. So a change to an entity compiles no other crate again.
+    ("entities", &["accounts", "engine", "entity-core", "nodes", "remote", "rooms", "transfer"]),
+    ("scripting", &["entity-core", "xml", "xmpp"]),
     ("cluster", &["engine", "xmpp"]),
     // It reads files, whatever their content.
     ("files", &[]),
     ("outbound", &["files"]),
     ("logins", &["engine", "files", "outbound", "xmpp"]),
-    ("push", &["entities", "files", "outbound"]),
+    ("push", &["entity-core", "files", "outbound"]),
     ("store", &["engine", "files", "outbound", "xmpp"]),
     ("mongodb", &["engine", "store"]),
-    ("runtime", &["auth", "cluster", "engine", "entities", "store", "xmpp"]),
+    ("runtime", &["auth", "cluster", "engine", "entity-core", "store", "xmpp"]),
     ("net", &["auth", "engine", "outbound", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["files", "outbound", "transfer", "upload"]),
     // It takes the defaults and the types of settings from the crates that use them.
     (
         "config",
-        &["cluster", "entities", "files", "http", "logins", "net", "push", "scripting", "store", "xmpp"],
+        &["cluster", "entity-core", "files", "http", "logins", "net", "push", "scripting", "store", "xmpp"],
     ),
     (
         "jobs",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "logins", "outbound", "push", "runtime",
-            "store", "transfer", "xml", "xmpp",
+            "auth",
+            "config",
+            "engine",
+            "entity-core",
+            "files",
+            "http",
+            "logins",
+            "outbound",
+            "push",
+            "runtime",
+            "store",
+            "transfer",
+            "xml",
+            "xmpp",
         ],
     ),
     (
         "admin",
         &[
-            "auth", "config", "engine", "entities", "files", "http", "import", "jobs", "logins", "net",
-            "runtime", "store", "transfer", "upload", "xml", "xmpp",
+            "auth",
+            "config",
+            "engine",
+            "entity-core",
+            "files",
+            "http",
+            "import",
+            "jobs",
+            "logins",
+            "net",
+            "runtime",
+            "store",
+            "transfer",
+            "upload",
+            "xml",
+            "xmpp",
         ],
     ),
     // It reaches the server only through operations.
@@ -54,34 +86,72 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "server",
         &[
-            "admin", "auth", "cluster", "config", "console", "engine", "entities", "files", "http", "import",
-            "jobs", "mongodb", "net", "outbound", "runtime", "store", "stream", "transfer", "upload", "xml",
+            "accounts",
+            "admin",
+            "auth",
+            "cluster",
+            "config",
+            "console",
+            "engine",
+            "entities",
+            "entity-core",
+            "files",
+            "http",
+            "import",
+            "jobs",
+            "mongodb",
+            "net",
+            "outbound",
+            "runtime",
+            "store",
+            "stream",
+            "transfer",
+            "upload",
+            "xml",
             "xmpp",
         ],
     ),
     // It uses only the store's backend in memory, and is compiled without any engine.
-    ("sim", &["auth", "cluster", "engine", "entities", "store", "xml", "xmpp"]),
+    ("sim", &["auth", "cluster", "engine", "entities", "entity-core", "store", "xml", "xmpp"]),
     // It can test any XMPP server, so it uses no crate of this one.
     ("load", &[]),
     // It knows the server only as a process.
     ("testkit", &[]),
     ("cluster-tests", &["testkit"]),
-    ("access", &["engine", "entities", "scripting", "store", "transfer", "upload", "xml", "xmpp"]),
-    ("tidy", &["entities"]),
+    ("scenarios", &["engine", "entities", "entity-core", "store", "transfer", "upload", "xmpp"]),
+    ("access", &["scenarios", "scripting"]),
+    ("tidy", &["accounts"]),
 ];
 
 /// Crates that may be used in addition for tests.
 const ALLOWED_DEV_DEPENDENCIES: &[(&str, &str)] = &[
-    ("entities", "store"),
+    ("config", "config"),
     ("logins", "testkit"),
+    ("runtime", "entities"),
+    ("scripting", "scripting"),
     ("server", "server"),
     ("server", "testkit"),
     ("store", "mongodb"),
 ];
 
 /// Crates with no I/O, no clock and no randomness.
-const PURE: &[&str] =
-    &["auth", "cluster", "engine", "entities", "sim", "stream", "transfer", "upload", "xml", "xmpp"];
+const PURE: &[&str] = &[
+    "accounts",
+    "auth",
+    "cluster",
+    "engine",
+    "entities",
+    "entity-core",
+    "nodes",
+    "remote",
+    "rooms",
+    "sim",
+    "stream",
+    "transfer",
+    "upload",
+    "xml",
+    "xmpp",
+];
 
 /// Packages that a pure crate may not need, directly or through others. An entry also covers names that begin with it
 /// and a dash.
@@ -223,15 +293,8 @@ fn allowed_dependencies_have_no_cycle() {
 /// The chains of dependencies from a crate down to each package that it needs, with each package once: `["auth",
 /// "x509-parser", "time"]`. The crate counts as compiled alone, so features that other crates enable are left out.
 fn dependency_paths(package: &str) -> Vec<Vec<String>> {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args("tree --locked --edges normal --prefix depth".split(' '));
-    let tree = cargo
-        .args(["--format", " {p}", "--package", package])
-        .current_dir(root())
-        .output()
-        .expect("cargo is there");
-    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
-    let tree = String::from_utf8(tree.stdout).expect("names are UTF-8");
+    let tree =
+        cargo_tree(&["--edges", "normal", "--prefix", "depth", "--format", " {p}", "--package", package]);
     let mut chain: Vec<String> = Vec::new();
     let lines = tree.lines().map(|line| {
         let mut words = line.split(' ');

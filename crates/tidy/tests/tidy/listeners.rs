@@ -3,8 +3,8 @@
 use crate::assert_none;
 use crate::repository::{RepositoryFile, rust_files};
 
-const ENTITIES: &str = "crates/entities/src/";
-const LISTENERS: &str = "crates/entities/src/listeners/";
+/// The sources of the crates that have listeners.
+const CRATES_WITH_LISTENERS: [&str; 2] = ["crates/accounts/src/", "crates/rooms/src/"];
 /// The crates that are not part of the server.
 const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 
@@ -12,6 +12,20 @@ const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
 fn shipped(folder: &str) -> impl Iterator<Item = &'static RepositoryFile> {
     let is_tool = |file: &RepositoryFile| file.crate_name().is_some_and(|owner| TOOLS.contains(&owner));
     rust_files().filter(move |file| file.path.starts_with(folder) && !file.is_test() && !is_tool(file))
+}
+
+/// The files of the crates that have listeners.
+fn entity_files() -> impl Iterator<Item = &'static RepositoryFile> {
+    CRATES_WITH_LISTENERS.into_iter().flat_map(shipped)
+}
+
+/// The path of a file below its crate's `listeners/`, if it is there.
+fn listener_path(file: &RepositoryFile) -> Option<&str> {
+    Some(file.path.split_once("/src/listeners/")?.1)
+}
+
+fn listener_files() -> impl Iterator<Item = &'static RepositoryFile> {
+    entity_files().filter(|file| listener_path(file).is_some())
 }
 
 /// A file's code without comments and tests.
@@ -87,7 +101,7 @@ fn type_names_and_listener_paths_are_detected() {
 
 #[test]
 fn core_names_no_listener() {
-    let core = shipped(ENTITIES).filter(|text| !text.path.starts_with(LISTENERS));
+    let core = entity_files().filter(|file| listener_path(file).is_none());
     let broken = lines_where(core, |_, line| {
         around(line, "listeners")
             .any(|(_, after)| after.starts_with("::") && !after.starts_with("::each_of_"))
@@ -97,7 +111,7 @@ fn core_names_no_listener() {
 
 #[test]
 fn listeners_name_no_entity_and_no_effects() {
-    let broken = lines_where(shipped(LISTENERS), |_, line| {
+    let broken = lines_where(listener_files(), |_, line| {
         ["User", "Room", "Effects"].iter().any(|name| has_type(line, name))
             || around(line, "effects").any(|(before, _)| before.ends_with('.'))
     });
@@ -106,10 +120,8 @@ fn listeners_name_no_entity_and_no_effects() {
 
 #[test]
 fn listeners_name_no_other_listener() {
-    let broken = lines_where(shipped(LISTENERS), |text, line| {
-        text.path
-            .strip_prefix(LISTENERS)
-            .is_some_and(|file| file != "mod.rs" && has_path_to_other(file, line))
+    let broken = lines_where(listener_files(), |text, line| {
+        listener_path(text).is_some_and(|file| file != "mod.rs" && has_path_to_other(file, line))
     });
     assert_none("a listener names another one", &broken);
 }

@@ -47,6 +47,15 @@ pub(crate) fn members() -> Vec<&'static Package> {
     metadata().workspace_packages()
 }
 
+/// The output of `cargo tree` with these arguments.
+pub(crate) fn cargo_tree(arguments: &[&str]) -> String {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--locked"]).args(arguments).current_dir(root());
+    let tree = cargo.output().expect("cargo is there");
+    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+    String::from_utf8(tree.stdout).expect("names are UTF-8")
+}
+
 /// A package's name without the common prefix.
 pub(crate) fn short(package: &str) -> &str {
     package.strip_prefix("stentor-").unwrap_or(package)
@@ -114,7 +123,8 @@ impl RepositoryFile {
 
     /// True if the whole file is a test.
     pub(crate) fn is_test(&self) -> bool {
-        let folders = ["/tests/", "/benches/", "/examples/", "cluster-tests/", "crates/testkit/"];
+        let folders =
+            ["/tests/", "/benches/", "/examples/", "cluster-tests/", "crates/scenarios/", "crates/testkit/"];
         folders.iter().any(|folder| self.path.contains(folder))
             || ["/tests.rs", "_tests.rs"].iter().any(|name| self.path.ends_with(name))
     }

@@ -7,7 +7,21 @@ use cargo_metadata::DependencyKind;
 
 /// Crates that handle secrets.
 const SECRET_CRATES: &[&str] = &[
-    "admin", "auth", "cluster", "config", "console", "engine", "entities", "net", "runtime", "server",
+    "accounts",
+    "admin",
+    "auth",
+    "cluster",
+    "config",
+    "console",
+    "engine",
+    "entities",
+    "entity-core",
+    "net",
+    "nodes",
+    "remote",
+    "rooms",
+    "runtime",
+    "server",
     "stream",
 ];
 
@@ -38,7 +52,7 @@ const SECRET_TYPES: &[&str] = &[
 /// Comparisons that look like those of secrets but are not: the file, a part of the line, and the reason.
 const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[
     (
-        "crates/entities/src/room/timer.rs",
+        "crates/rooms/src/room/timer.rs",
         "as u64 == token",
         "the token of a timer is a number, seen by the room alone",
     ),
@@ -48,12 +62,12 @@ const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[
         "both digests come from the store, and a client chooses neither",
     ),
     (
-        "crates/entities/src/user/account/xep_0484_clients.rs",
+        "crates/accounts/src/user/account/xep_0484_clients.rs",
         "*token.number == *number",
         "the session has read the number from the store, after the client proved its token",
     ),
     (
-        "crates/entities/src/room/messages/authors.rs",
+        "crates/rooms/src/room/messages/authors.rs",
         "occupant_id(entry) ==",
         "an occupant id is public; only the key that derives it is secret",
     ),

@@ -33,7 +33,7 @@ fn modules_are_declared_and_cited() {
         let Some(number) = number(&text.path) else { continue };
         let words = first_words(&text.content);
         let Some((_, _, version)) = all().into_iter().find(|(known, ..)| *known == number) else {
-            broken.push(format!("{}: {number} is not in crates/entities/src/specifications.rs", text.path));
+            broken.push(format!("{}: {number} is not in crates/accounts/src/specifications.rs", text.path));
             continue;
         };
         if !words.contains(&number) || !words.contains(version) {

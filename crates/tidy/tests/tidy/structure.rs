@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 /// Folders that others may use only through their `mod.rs`, with all folders in them.
 const ENCAPSULATED_FOLDERS: &[&str] = &[
-    "crates/entities/src/user/",
-    "crates/entities/src/room/",
-    "crates/entities/src/remote/",
+    "crates/accounts/src/user/",
+    "crates/remote/src/domain/",
+    "crates/rooms/src/room/",
     "crates/server/src/process/",
     "crates/server/src/wiring/",
 ];
@@ -48,7 +48,8 @@ fn predicates_have_no_effects() {
 }
 
 /// Crates whose documentation names each of their folders.
-const CRATES_WITH_FOLDER_TABLE: &[&str] = &["admin", "entities", "jobs", "server"];
+const CRATES_WITH_FOLDER_TABLE: &[&str] =
+    &["accounts", "admin", "entity-core", "jobs", "nodes", "rooms", "server"];
 
 /// The content of a file in the repository.
 fn content_of(path: &str) -> &'static str {
