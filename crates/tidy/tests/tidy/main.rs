@@ -2,6 +2,7 @@
 
 mod attacks;
 mod directions;
+mod features;
 mod links;
 mod listeners;
 mod manifests;
