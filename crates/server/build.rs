@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Crates that are no part of the program.
-const TOOLS: [&str; 3] = ["load", "sim", "tidy"];
+const TOOLS: [&str; 4] = ["load", "scenarios", "sim", "tidy"];
 
 fn main() {
     println!("cargo::rerun-if-env-changed=STENTOR_COMMIT");
