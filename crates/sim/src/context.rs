@@ -1,5 +1,6 @@
 //! The common state of a run: the queue of events, the random numbers, the store, and the records.
 
+use crate::SimOptions;
 use crate::client::account;
 use crate::coverage::Coverage;
 use crate::faults::{ActiveFaults, FaultEvent};
@@ -179,9 +180,9 @@ pub(crate) struct SimContext {
 }
 
 impl SimContext {
-    pub(crate) fn new(mut sim_rng: SimRng, members: usize, traces: bool) -> Self {
-        let plan = SimPlan::new(&mut sim_rng, members);
-        Self::with_plan(sim_rng, plan, traces)
+    pub(crate) fn new(mut sim_rng: SimRng, options: SimOptions) -> Self {
+        let plan = SimPlan::new(&mut sim_rng, options);
+        Self::with_plan(sim_rng, plan, options.traces)
     }
 
     /// Creates a context with the given plan.

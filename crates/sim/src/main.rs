@@ -1,5 +1,5 @@
 //! Runs the simulator, one seed after the other: `stentor-sim [--members N] [--calm] [--federated] [--devices]
-//! [--listeners] [--scripts] [--upgrade] [--abandoned] [--seeds N] [--from N] [--seed N] [--trace]`.
+//! [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--seeds N] [--from N] [--seed N] [--trace]`.
 
 use std::process::ExitCode;
 use stentor_sim::{Coverage, SimOptions, run};
@@ -45,6 +45,10 @@ fn main() -> ExitCode {
                 options.has_abandoned_logins = true;
                 Some(())
             }
+            "--small-inboxes" => {
+                options.has_small_inboxes = true;
+                Some(())
+            }
             "--members" => {
                 number(arguments.next()).map(|number| members = Some(number.clamp(1, 16) as usize))
             }
@@ -58,7 +62,7 @@ fn main() -> ExitCode {
         };
         if taken.is_none() {
             eprintln!(
-                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--scripts] [--upgrade] [--abandoned] [--seeds N] [--from N] [--seed N] [--trace]"
+                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--seeds N] [--from N] [--seed N] [--trace]"
             );
             return ExitCode::from(2);
         }

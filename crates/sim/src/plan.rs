@@ -1,5 +1,6 @@
 //! The plan of a run, which depends on its seed: the participants, the length, and the faults with their frequency.
 
+use crate::SimOptions;
 use crate::random::SimRng;
 use stentor_cluster::link::LinkLimits;
 
@@ -61,6 +62,9 @@ const CLUSTER_SETUP_TIME: u64 = 30_000;
 /// The lowest limit with which a full inbox evicts its oldest messages (`docs/promise.md`).
 pub(crate) const EVICTING_LIMIT_MIN: usize = 100;
 
+/// The messages that an inbox holds with [`SimOptions::has_small_inboxes`].
+const SMALL_INBOX_MAX: usize = 5;
+
 /// A random number from 1 to `most`, with the chance `often`. Otherwise zero.
 fn few(sim_rng: &mut SimRng, often: u64, most: u64) -> u64 {
     if sim_rng.chance(often) { sim_rng.between(1, most) } else { 0 }
@@ -78,8 +82,15 @@ impl SimPlan {
         self.stores_messages && self.offline_messages_max >= 1_000 && self.burst == 0
     }
 
-    pub(crate) fn new(sim_rng: &mut SimRng, members: usize) -> Self {
-        if members == 1 { Self::standalone(sim_rng) } else { Self::cluster(sim_rng, members) }
+    pub(crate) fn new(sim_rng: &mut SimRng, options: SimOptions) -> Self {
+        let mut plan = match options.members {
+            1 => Self::standalone(sim_rng),
+            members => Self::cluster(sim_rng, members),
+        };
+        if options.has_small_inboxes {
+            plan.offline_messages_max = SMALL_INBOX_MAX;
+        }
+        plan
     }
 
     fn standalone(sim_rng: &mut SimRng) -> Self {

@@ -38,6 +38,8 @@ pub struct SimOptions {
     pub has_scripts: bool,
     /// True if clients abandon some logins after the bind, and messages are sent to those resources.
     pub has_abandoned_logins: bool,
+    /// True if an inbox holds only a few messages, so that senders get errors.
+    pub has_small_inboxes: bool,
     /// The bugs that a test injects.
     pub injected_bugs: InjectedBugs,
     /// True to print each event to standard error.
@@ -55,6 +57,7 @@ impl Default for SimOptions {
             has_upgrade: false,
             has_scripts: false,
             has_abandoned_logins: false,
+            has_small_inboxes: false,
             injected_bugs: InjectedBugs::default(),
             traces: false,
         }
@@ -85,6 +88,7 @@ impl fmt::Display for SimFailure {
             (options.has_upgrade, " --upgrade"),
             (options.has_scripts, " --scripts"),
             (options.has_abandoned_logins, " --abandoned"),
+            (options.has_small_inboxes, " --small-inboxes"),
         ];
         let flags: String = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
         let again = format!("./scripts/sim --members {members} --seed {seed}{flags} --trace");
@@ -128,7 +132,7 @@ pub fn run(seed: u64, options: SimOptions) -> Result<Coverage, SimFailure> {
 
 impl Simulation {
     fn new(seed: u64, options: SimOptions) -> Self {
-        let mut sim = SimContext::new(SimRng::new(seed), options.members, options.traces);
+        let mut sim = SimContext::new(SimRng::new(seed), options);
         sim.trace(|| format!("{:?}", sim.plan));
         sim.remote = options.is_federated.then(RemoteCluster::default);
         sim.devices = options.has_devices.then(|| DeviceChecker::new(!sim.plan.has_room_in_inboxes()));

@@ -14,18 +14,19 @@ fn two_single_servers_agree_after_faults() {
     }
 }
 
-/// Every third run is free of faults.
+/// Of each three runs, one has small inboxes and one is free of faults. Without small inboxes, only about one run in a
+/// hundred has an error between the clusters.
 #[test]
 fn two_clusters_agree_after_faults() {
-    // Errors between the clusters are rare. Without a seed that has them, the series would need about 90 runs.
-    const SEED_WITH_ERRORS: u64 = 62;
-    let run = |number: u64| {
-        let (seed, is_fault_free) = match number.checked_sub(1) {
-            None => (SEED_WITH_ERRORS, false),
-            Some(number) if number % 3 == 2 => (number / 3, true),
-            Some(number) => (number - number / 3, false),
+    let run = |seed: u64| {
+        let options = SimOptions {
+            members: 3,
+            is_federated: true,
+            has_small_inboxes: seed % 3 == 1,
+            is_fault_free: seed % 3 == 2,
+            ..SimOptions::default()
         };
-        run_seed(seed, SimOptions { members: 3, is_federated: true, is_fault_free, ..SimOptions::default() })
+        run_seed(seed, options)
     };
     let is_reached = |coverage: &Coverage| {
         has_all(&[
@@ -37,5 +38,5 @@ fn two_clusters_agree_after_faults() {
             coverage.remote_contacts,
         ])
     };
-    check(seed_count(7, 19), run, is_reached);
+    check(seed_count(3, 19), run, is_reached);
 }

@@ -30,7 +30,8 @@ fn guarantees_hold_despite_member_faults() {
     };
     // Only one seed in some hundred reaches this situation. `crates/cluster/tests` can create it at will.
     const RAREST: &str = "stale events from a previous owner dropped";
-    check(seed_count(40, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
+    // The first five seeds find each bug that `injected_bugs.rs` plants in such a cluster. The gate runs twice as many.
+    check(seed_count(10, 200), run, |coverage| coverage.missing(3).into_iter().all(|name| name == RAREST));
 }
 
 /// In this seed, the link to a paused member fills up. The sender aborts a session that cannot be resumed, and dies

@@ -5,8 +5,9 @@ use stentor_sim::{SimOptions, run};
 
 #[test]
 fn guarantees_hold_on_a_single_server() {
+    // The first 70 seeds find each bug that `injected_bugs.rs` plants in such a server.
     check(
-        seed_count(50, 200),
+        seed_count(70, 200),
         |seed| run_seed(seed, SimOptions::default()),
         |coverage| coverage.missing(1).is_empty(),
     );
