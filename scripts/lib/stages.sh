@@ -10,13 +10,14 @@ if [ -z "${STENTOR_STAGES-}" ]; then
     is_outermost=yes
 fi
 
-# stage NAME COMMAND...: runs the command with its output in a file, and prints one line. If it fails, the run goes on and
-# fails at its end.
+# stage NAME COMMAND...: runs the command with its output in a file, and prints one line with the time and the CPU time that
+# it took. The latter lacks daemons, such as databases. If the command fails, the run goes on and fails at its end.
 stage() {
-    local name=$1 start=$SECONDS result=passed passed failed skipped inapplicable
+    local name=$1 start=$SECONDS result=passed passed failed skipped inapplicable user system TIMEFORMAT='%0U %0S'
     local log=$STENTOR_STAGES/${name//[^[:alnum:]]/-}.log
     shift
-    "$@" >"$log" 2>&1 || result=FAILED
+    { time "$@" >"$log" 2>&1; } 2>"${log%.log}.cpu" || result=FAILED
+    read -r user system <"${log%.log}.cpu"
     read -r passed failed skipped inapplicable < <(counts_of "$log")
     if [ "${CI-}" = true ] && [ "$skipped" != 0 ]; then
         failed=$((failed + skipped)) skipped=0
@@ -30,7 +31,7 @@ stage() {
         grep --text -E '(^|: )skipped: ' "$log" | sort -u || true
     } >"${log%.log}.report"
     [ "$passed" = 0 ] || name+=" ($passed passed)"
-    printf '%5d s  %-6s  %s\n' $((SECONDS - start)) "$result" "$name"
+    printf '%5d s  %5d s of CPU  %-6s  %s\n' $((SECONDS - start)) $((user + system)) "$result" "$name"
 }
 
 # counts_of LOG: the tests that passed, failed, were skipped, and are not applicable. It adds up the summaries of Rust's
@@ -55,14 +56,26 @@ failures_of() {
         /^successes:$/ && !is_failing { is_hidden = 1 }
         /^failures:$/ { is_hidden = 0; is_failing = 1 }
         /^ +(Running|Doc-tests) / { is_hidden = is_failing = 0 }
-        /^ +(Compiling|Checking|Documenting|Download(ing|ed)) |^test .* (ok|for over 60 seconds)$|^(running [0-9]+ tests?)?$/ { next }
+        /^ +(Compiling|Checking|Documenting|Download(ing|ed)) |^test .* (ok( <.*>)?|for over 60 seconds)$|^(running [0-9]+ tests?)?$/ { next }
         /^test result: / || /^[0-9]+ passed, / { next }
         !is_hidden' "$1"
 }
 
-# finish [NOTE]: prints what failed or was skipped, the note, and the counts. Ends the script: with failure if anything failed.
+# slowest_tests: the 20 tests that took longest, with their stages. They ran beside others, so they took less CPU time.
+slowest_tests() {
+    awk '
+        /^test .* <[0-9.]+s>$/ {
+            stage = FILENAME
+            gsub(/.*\/|\.log$/, "", stage)
+            printf "%5d s  %s: %s\n", substr($NF, 2), stage, $2
+        }' "$STENTOR_STAGES"/*.log | sort --reverse --numeric-sort | sed -n '1s/^/\nthe slowest tests:\n/; 1,20p'
+}
+
+# finish [NOTE]: prints the slowest tests, what failed or was skipped, the note, and the counts. Ends the script: with failure
+# if anything failed.
 finish() {
     [ -n "${is_outermost-}" ] || exit 0
+    slowest_tests
     cat "$STENTOR_STAGES"/*.report
     awk -v note="${1-}" '
         { passed += $1; failed += $2; skipped += $3; inapplicable += $4 }

@@ -41,9 +41,9 @@ fn run_without_apt_lists_missing_tools() {
 
 /// Sample test output. The failed test has run a nested test program, as the federation tests do.
 const PRINTED: &str = "running 3 tests
-test good ... ok
-test lacking ... ok
-test bad ... FAILED
+test good ... ok <2.104s>
+test lacking ... ok <0.001s>
+test bad ... FAILED <11.700s>
 
 successes:
 
@@ -70,6 +70,12 @@ fn report_shows_failures_and_counts_them_once() {
     for expected in ["passed  first\n", "FAILED  second", "the reason\n", "skipped: no browser\n"] {
         assert!(report.contains(expected), "{expected}: {report}");
     }
-    assert!(!report.contains("meant") && report.ends_with("\n1 passed, 1 failed, 1 skipped\n"), "{report}");
+    assert!(report.contains("the slowest tests:\n   11 s  second: bad\n    2 s  second: good\n"), "{report}");
+    assert!(
+        !report.contains("meant")
+            && !report.contains("... ok")
+            && report.ends_with("\n1 passed, 1 failed, 1 skipped\n"),
+        "{report}"
+    );
     assert_eq!(output.status.code(), Some(1));
 }
