@@ -79,3 +79,19 @@ fn report_shows_failures_and_counts_them_once() {
     );
     assert_eq!(output.status.code(), Some(1));
 }
+
+#[test]
+fn package_is_built_with_a_profile_that_fits_the_memory() {
+    for (megabytes, cores, expected) in [
+        ("24000", "2", "dist 2\n"),
+        ("9000", "16", "dist 5\n"),
+        ("8999", "2", "release 2\n"),
+        ("3700", "4", "release 2\n"),
+        ("1900", "2", "release 1\n"),
+        ("900", "2", "release 1\n"),
+    ] {
+        let script = "source lib/memory.sh; fitting_build $0 $1";
+        let output = run(Command::new("bash").args(["-euc", script, megabytes, cores]));
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{megabytes} MB, {cores} cores");
+    }
+}
