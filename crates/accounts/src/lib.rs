@@ -30,7 +30,8 @@
 //!
 //! The *core* of an account implements the delivery guarantee. It has the sessions, contacts, messages, archive and
 //! occupant sessions in rooms. A specification of the core declares its requests and records (`user/feature.rs`). All
-//! other features are *listeners*. The core emits *facts* to them, and names none of them. A room works in the same way.
+//! other features are *listeners*. The core emits *facts* to them, and names none of them. A room works in the same
+//! way.
 //!
 //! | part | account | room, in the crate `rooms` |
 //! |---|---|---|

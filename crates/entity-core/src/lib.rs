@@ -1,6 +1,6 @@
 //! What all kinds of entity share, and what the rest of the server knows of them: settings, internal elements, reliable
-//! delivery and stored records. The behaviour of accounts, rooms, nodes and remote domains is in a crate each. Those four
-//! know each other only by the types here, and the runtime holds them as [`AnyEntity`].
+//! delivery and stored records. The behaviour of accounts, rooms, nodes and remote domains is in a crate each. Those
+//! four know each other only by the types here, and the runtime holds them as [`AnyEntity`].
 //!
 //! Entities are pure: events in, effects out. The code that drives them is in `stentor_engine`. [`RouteTarget`] says
 //! which entity is responsible for an address.

@@ -1,6 +1,6 @@
-//! Publish-subscribe services (XEP-0060). Each [`ServiceNode`] is an entity, so publications spread over all members, and
-//! a request goes straight to its node. A large node has [`NodeRelay`]s (`docs/decisions/0044-large-audiences.md`). The
-//! [`NodeService`] creates and lists nodes. All are pure, as `stentor_entity_core` describes.
+//! Publish-subscribe services (XEP-0060). Each [`ServiceNode`] is an entity, so publications spread over all members,
+//! and a request goes straight to its node. A large node has [`NodeRelay`]s (`docs/decisions/0044-large-audiences.md`).
+//! The [`NodeService`] creates and lists nodes. All are pure, as `stentor_entity_core` describes.
 //!
 //! The rules that personal nodes share with these are in `entity-core/src/node_model/`.
 //!

@@ -23,10 +23,10 @@
 //!   log, and each message names its predecessor. So an account notices a gap, and reads the log from its position
 //!   (`docs/decisions/0023-stays.md`).
 //! - **The occupant list is stored**, so it survives the failure of any member.
-//! - **Another server is one more reader** (`room/readers/domains.rs`). The room stores the nicknames whose presence that
-//!   server has not acknowledged, and resends them (`room/occupants/unconfirmed.rs`).
-//! - **A large room** sends the occupant list in batches (`room/occupants/lists.rs`). A client gets the next batch once it
-//!   has taken the last. A stanza to many recipients is one effect, which the arbiter sends in batches.
+//! - **Another server is one more reader** (`room/readers/domains.rs`). The room stores the nicknames whose presence
+//!   that server has not acknowledged, and resends them (`room/occupants/unconfirmed.rs`).
+//! - **A large room** sends the occupant list in batches (`room/occupants/lists.rs`). A client gets the next batch once
+//!   it has taken the last. A stanza to many recipients is one effect, which the arbiter sends in batches.
 //! - **A destroyed room** still empties its outbox.
 
 mod listeners;

@@ -1,5 +1,5 @@
-//! Refuses the people on [block lists](stentor_entity_core::HostRules::lists). Accounts exempt their contacts. Rooms apply the
-//! lists in `rooms/src/room/rights/access.rs`. The job that fetches the lists is in the crate `jobs`.
+//! Refuses the people on [block lists](stentor_entity_core::HostRules::lists). Accounts exempt their contacts. Rooms
+//! apply the lists in `rooms/src/room/rights/access.rs`. The job that fetches the lists is in the crate `jobs`.
 
 use crate::user::{self, AccountView, FilterStage, FilterStep, named_author};
 use stentor_engine::ForwardOutcome;

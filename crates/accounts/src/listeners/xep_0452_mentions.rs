@@ -15,7 +15,8 @@ const CLOCK_SKEW_MAX: u64 = (24 * 3_600 * 1_000) << LogId::SERIAL_BITS;
 /// Milliseconds after which an account restarts a deletion that has not finished.
 const RETRY_DELAY: u64 = 30_000;
 
-/// Deletes an account's notifications of messages that are gone, and those that still wait when their room is destroyed.
+/// Deletes an account's notifications of messages that are gone, and those that still wait when their room is
+/// destroyed.
 #[derive(Default)]
 pub(crate) struct AccountMentions {
     /// For each room, the deletion for which its withdrawal is parked.

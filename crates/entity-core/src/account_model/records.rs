@@ -5,7 +5,7 @@ use stentor_engine::Collection;
 /// Collections of a user's records, besides those of reliable delivery.
 pub mod collection {
     use super::Collection;
-    /// One record, [`crate::CREDENTIALS`]. Without it there is no account.
+    /// One record, [`super::CREDENTIALS`]. Without it there is no account.
     pub const ACCOUNT: Collection = Collection("account");
     /// One record for each contact.
     pub const ROSTER: Collection = Collection("roster");
@@ -20,13 +20,13 @@ pub mod collection {
     pub const STATE: Collection = Collection("state");
 }
 
-/// The name of the only record in [`ACCOUNT`].
+/// The name of the only record in [`collection::ACCOUNT`].
 pub const CREDENTIALS: &str = "credentials";
 
 /// The record of a guest in place of credentials. Nobody can log in with it.
 pub const GUEST_CREDENTIALS: &str = "{\"v\":1,\"guest\":true}";
 
-/// The name of the record, in the collection `state`.
+/// The name of the record with an account's administrative role, in the collection `state`.
 pub const ROLE: &str = "role";
 
 /// A record for each stream that waits to be resumed, by its name. Records of other names only make the next process

@@ -6,7 +6,7 @@ use crate::{HostProfile, stored};
 use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery, StoreWrite, WriteSet};
 use stentor_xmpp::BareJid;
 
-/// One record for each localpart.
+/// One record for the localpart of each removed account.
 pub const REMOVED: Collection = Collection("removed");
 
 /// The query for the record that exists if an account with this localpart was removed.

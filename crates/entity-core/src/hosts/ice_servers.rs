@@ -38,9 +38,9 @@ impl fmt::Debug for IceServers {
 impl IceServers {
     /// Returns a username and a password for the TURN servers, if there is a secret. `expires` is in Unix seconds.
     ///
-    /// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN REST
-    /// API. The username also has a hash of the account. So a TURN server can count by users, but the other side of a
-    /// call, which may see the name, does not learn the account.
+    /// The username has the time at which it expires, and the password is its signature. coturn calls this the TURN
+    /// REST API. The username also has a hash of the account. So a TURN server can count by users, but the other side
+    /// of a call, which may see the name, does not learn the account.
     pub fn credentials(&self, account: &str, expires: u64) -> Option<(String, String)> {
         let secret = self.secret.as_deref()?;
         let mut hidden = data_encoding::HEXLOWER.encode(&sign(secret, account));

@@ -87,7 +87,7 @@ pub(crate) fn target_node(service: &BareJid, stanza: &Stanza) -> Option<BareJid>
     }
 }
 
-/// The node name of the command.
+/// The node of the command that lists pending subscriptions.
 pub const GET_PENDING: &str = "http://jabber.org/protocol/pubsub#get-pending";
 
 /// True if this name in a service discovery request means the service's commands, and not a node.

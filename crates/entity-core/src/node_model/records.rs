@@ -4,7 +4,7 @@ use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Collection, QueryResult, StoreQuery};
 
-/// Single records: the creation of the node, the node itself, the time at which it is woken, and its import.
+/// A node's single records: the creation of the node, the node itself, the time at which it is woken, and its import.
 pub const NODE: Collection = Collection("node");
 
 /// The name of the [`NodeCreationRecord`].
@@ -41,8 +41,8 @@ pub fn node_created_at(query_result: &[QueryResult]) -> Option<u64> {
     stored::decode::<NodeCreationRecord>(&record.value).map(|creation| creation.at)
 }
 
-/// One record for each creator, with the number of the nodes.
+/// A service's record for each creator, with the number of the nodes.
 pub const NODE_COUNTS: Collection = Collection("created");
 
-/// One record for each pair of a person and a node.
+/// A service's record for each pair of a person and a node.
 pub const USER_RELATIONS: Collection = Collection("people");

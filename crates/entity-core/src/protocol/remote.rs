@@ -35,7 +35,8 @@ one_of! {
     pub RemoteLinkRequest: ListRemoteLinks, ConnectRemote, CloseRemoteLinks
 }
 
-/// The prefix of ping ids. The numbers of the connection and of the stanzas before the ping follow.
+/// The prefix of the ids of pings to other servers. The numbers of the connection and of the stanzas before the ping
+/// follow.
 pub const PING_ID_PREFIX: &str = "s2s-ping-";
 
 /// True if a response has the id and the recipient of a ping that asks a peer to confirm stanzas.

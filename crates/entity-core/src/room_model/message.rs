@@ -69,7 +69,7 @@ impl RoomMessage {
     }
 }
 
-/// True if a message sets the subject: it has a subject, but neither a body nor a thread (8.1).
+/// True if a message sets the subject: it has a subject, but neither a body nor a thread (XEP-0045 8.1).
 pub fn is_subject(stanza: &Stanza) -> bool {
     let has = |name| stanza.has_child(name, ns::CLIENT);
     has("subject") && !has("body") && !has("thread")

@@ -21,8 +21,6 @@ pub use config::{
 pub use defaults::{apply_changes, check_room_settings, default_config, room_defaults};
 pub use listing::{RANKED, RoomListing, localpart, rank};
 pub use message::{RoomMessage, is_subject, with_stanza_id};
-pub use privileges::{
-    OccupantPrivileges, OccupantRole, RoomAffiliation, check_affiliation_change, check_role_change,
-};
+pub use privileges::{OccupantRole, RoomAffiliation};
 pub use records::{SUBSCRIBER_PREFIX, collection};
 pub use stored_name::{name_query, parse_name};

@@ -1,5 +1,5 @@
-//! Sends the node's responses, after its service has confirmed the [reports](stentor_entity_core::directory::HeldResponses) before
-//! them.
+//! Sends the node's responses, after its service has confirmed the
+//! [reports](stentor_entity_core::directory::HeldResponses) before them.
 
 use super::{ServiceNode, timer};
 use std::collections::BTreeSet;

@@ -2,8 +2,9 @@
 //! about it. If somebody responds to a notification with an error, the node that sent it gets the error.
 //!
 //! A removal is a reliable message. The service stores a record for each of the person's nodes that it knows, and
-//! forwards the message to the person's [shard](stentor_entity_core::node_model::shards). The shard does the same, and confirms the message. Both
-//! retry their requests to these nodes until each has reported that the person has no relation with it.
+//! forwards the message to the person's [shard](stentor_entity_core::node_model::shards). The shard does the same, and
+//! confirms the message. Both retry their requests to these nodes until each has reported that the person has no
+//! relation with it.
 
 use super::requests::NodeServiceRequest;
 use super::user_relations::{self, split};

@@ -1,6 +1,6 @@
 //! XEP-0313 Message Archive Management, version 1.1.3: the account's log, as its clients can read it. This module
-//! decides what is archived. [`stentor_entity_core::archive`] handles the queries, as for any archive. Messages of rooms are in the
-//! rooms' archives (6.1.1 leaves that to the server).
+//! decides what is archived. [`stentor_entity_core::archive`] handles the queries, as for any archive. Messages of
+//! rooms are in the rooms' archives (6.1.1 leaves that to the server).
 //!
 //! Section 8 recommends the error `forbidden` for the archive of somebody else. Here the error is
 //! `service-unavailable`, as for an address without an account (RFC 6121 8.5.1). So nobody learns who has an account.

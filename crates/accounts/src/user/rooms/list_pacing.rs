@@ -1,6 +1,6 @@
 //! Rooms of this server send a ping to a client after each chunk of a long list, to find out when it has arrived
-//! (`rooms/src/room/occupants/lists.rs`). The client's user responds to the ping when there is room for the next chunk. So the client
-//! itself need not respond, and never has more unacknowledged stanzas than its limit allows.
+//! (`rooms/src/room/occupants/lists.rs`). The client's user responds to the ping when there is room for the next chunk.
+//! So the client itself need not respond, and never has more unacknowledged stanzas than its limit allows.
 
 use crate::user::User;
 use crate::user::received::{FilterStep, ReceivedStanza};

@@ -2,10 +2,10 @@
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
-use crate::room::JoinRequest;
+use crate::room::{JoinRequest, check_role_change};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::PendingSubscription;
-use stentor_entity_core::room_model::{OccupantRole, RoomAffiliation, check_role_change};
+use stentor_entity_core::room_model::{OccupantRole, RoomAffiliation};
 use stentor_entity_core::stanza::mucsub;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult, reply_to};
 use stentor_entity_core::transfer::stanza_text;

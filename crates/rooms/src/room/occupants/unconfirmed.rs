@@ -1,6 +1,6 @@
 //! Presence that other servers have not acknowledged. It waits in the entity of their domain, which stores nothing. So
-//! the room stores the nicknames that have changed, until each domain confirms them (`remote/src/domain/receipts.rs`). If that
-//! entity or the room is lost before, the clients there are shown the current state of these nicknames.
+//! the room stores the nicknames that have changed, until each domain confirms them (`remote/src/domain/receipts.rs`).
+//! If that entity or the room is lost before, the clients there are shown the current state of these nicknames.
 //!
 //! A client's own presence is not resent with them. The client would take it for the end of a list that it may never
 //! have got. It is resent with the whole [response to the join request](super::unconfirmed_joins).

@@ -1,6 +1,6 @@
 //! Other servers as readers of the log. The entity of a domain gets each message once, with the clients there that are to
-//! get it, and reports how far the other server has acknowledged them (`remote/src/domain/readers.rs`). That entity stores nothing.
-//! So while messages are in flight to a domain, the room has a record of its position.
+//! get it, and reports how far the other server has acknowledged them (`remote/src/domain/readers.rs`). That entity
+//! stores nothing. So while messages are in flight to a domain, the room has a record of its position.
 
 use super::catch_up::{CatchUpPage, CatchUpReader};
 use crate::room::{Room, RoomTimer};

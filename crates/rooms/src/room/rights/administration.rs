@@ -2,16 +2,14 @@
 //! Either all changes of a request are made, or none.
 
 use super::participants::{Participant, RoomActor};
+use super::privileges::{OccupantPrivileges, check_affiliation_change, check_role_change};
 use crate::room::occupants::{AfterListAction, OccupantListTransfer, PresenceDetails};
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Effects, EntityKey, Now};
-use stentor_entity_core::room_model::{
-    AffiliationRecord, OccupantPrivileges, OccupantRole, RoomAffiliation, check_affiliation_change,
-    check_role_change,
-};
+use stentor_entity_core::room_model::{AffiliationRecord, OccupantRole, RoomAffiliation};
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0059_paging::{self as paging, entry_size};

@@ -6,10 +6,12 @@ mod affiliations;
 mod membership;
 mod notices;
 mod participants;
+mod privileges;
 mod registration;
 mod voice;
 
 pub(crate) use access::AccessRequest;
 pub(super) use affiliations::AffiliationTable;
 pub(crate) use participants::{Participant, RoomActor};
+pub(crate) use privileges::{OccupantPrivileges, check_role_change};
 pub(super) use voice::VoiceTable;

@@ -1,8 +1,9 @@
 //! Finds the people who take part in a room, by address or by nickname. Occupants and subscribers have the same rights.
 
+use super::privileges::OccupantPrivileges;
 use crate::room::Room;
 use crate::room::occupants::{Occupant, OccupantId};
-use stentor_entity_core::room_model::{OccupantPrivileges, OccupantRole, RoomAffiliation};
+use stentor_entity_core::room_model::{OccupantRole, RoomAffiliation};
 use stentor_xmpp::{BareJid, FullJid, Jid, StanzaCondition};
 
 /// An occupant or a subscriber, under one nickname.
