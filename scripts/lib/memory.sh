@@ -4,7 +4,7 @@
 # The megabytes that the profile `dist` needs, to optimise the whole program at once.
 readonly DIST_MEGABYTES=9000
 # The megabytes that one compiler needs with the profile `release`, for the largest crate.
-readonly JOB_MEGABYTES=1800
+readonly JOB_MEGABYTES=2000
 
 # available_megabytes: the memory that programs can get without swapping, within the limits of this process's cgroups.
 available_megabytes() {

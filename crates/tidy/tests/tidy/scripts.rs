@@ -84,10 +84,10 @@ fn report_shows_failures_and_counts_them_once() {
 fn package_is_built_with_a_profile_that_fits_the_memory() {
     for (megabytes, cores, expected) in [
         ("24000", "2", "dist 2\n"),
-        ("9000", "16", "dist 5\n"),
+        ("9000", "16", "dist 4\n"),
         ("8999", "2", "release 2\n"),
-        ("3700", "4", "release 2\n"),
-        ("1900", "2", "release 1\n"),
+        ("4096", "4", "release 2\n"),
+        ("2048", "2", "release 1\n"),
         ("900", "2", "release 1\n"),
     ] {
         let script = "source lib/memory.sh; fitting_build $0 $1";
