@@ -99,7 +99,7 @@ pub struct InvitationPage {
 /// An invitation, without its token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitationSummary {
-    /// See [`invitation_id`].
+    /// See [`invitation_id`](crate::account_model::invitations::invitation_id).
     pub id: String,
     /// The localpart that it reserves.
     pub name: Option<String>,

@@ -46,6 +46,11 @@ impl<R, S> RequestQueue<R, S> {
         self.queued.len() + self.in_flight().count()
     }
 
+    /// True if no request is waiting or reading.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// True if no further request may be added.
     pub fn is_full(&self) -> bool {
         self.len() >= QUEUED_MAX

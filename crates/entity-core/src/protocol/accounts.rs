@@ -75,7 +75,6 @@ elements! { "urn:stentor:reset:1";
 
 one_of! {
     /// A request about the link to reset a password.
-    #[expect(clippy::enum_variant_names, reason = "variants are named after their elements")]
     pub PasswordResetRequest: CreateReset, CheckReset, UseReset
 }
 

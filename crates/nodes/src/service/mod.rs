@@ -191,7 +191,7 @@ impl Entity for NodeService {
 
     fn is_idle(&self) -> bool {
         self.reports.is_empty()
-            && self.requests.len() == 0
+            && self.requests.is_empty()
             && self.removals.is_empty()
             && self.expiry.is_empty()
     }
@@ -220,7 +220,7 @@ impl NodeService {
 
     /// Handles a request of [`erasure`].
     fn erase(&mut self, request: &Stanza, effects: &mut Effects) -> CommandReply {
-        if !self.reports.is_empty() || self.requests.len() > 0 {
+        if !self.reports.is_empty() || !self.requests.is_empty() {
             return CommandReply::Exists;
         }
         erasure::handle_request(&self.hosts, self.service.domain(), request, effects).unwrap_or_else(|| {

@@ -119,7 +119,7 @@ impl Entity for RoomService {
     }
 
     fn is_idle(&self) -> bool {
-        self.reports.is_empty() && self.requests.len() == 0
+        self.reports.is_empty() && self.requests.is_empty()
     }
 
     /// If its domain is added later, the address may need an entity of another kind.

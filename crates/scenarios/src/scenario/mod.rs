@@ -91,6 +91,12 @@ pub struct Scenario {
     golden: Option<golden::GoldenRecorder>,
 }
 
+impl Default for Scenario {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Scenario {
     /// A scenario with three hosts. `memory.example` keeps no messages, and has an upload service.
     pub fn new() -> Self {
