@@ -1,7 +1,9 @@
 //! A temporary private MongoDB, with two shards of one server each.
 
+use crate::postgres::until;
 use mongodb::Client;
 use mongodb::bson::{Document, doc};
+use mongodb::error::ErrorKind;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -165,6 +167,20 @@ impl MongoAdminClient {
             .unwrap();
         assert!(!response.contains_key("writeErrors"), "{response}");
         response
+    }
+
+    /// Runs a `moveRange` command. A shard moves one range at a time, and the tests beside this one move ranges
+    /// whenever they create a database. So it retries until it is this range's turn.
+    pub(crate) fn move_range(&self, command: &Document) {
+        let admin = self.client.database("admin");
+        until("the range has moved", || {
+            let Err(error) = self.runtime.block_on(async { admin.run_command(command.clone()).await }) else {
+                return true;
+            };
+            let is_busy = matches!(&*error.kind, ErrorKind::Command(refusal) if refusal.code_name == "ConflictingOperationInProgress");
+            assert!(is_busy, "{error}");
+            false
+        });
     }
 
     /// The first thousand documents of a collection.

@@ -144,7 +144,7 @@ fn range_moves_to_another_shard_under_writes() {
         let rows = format!("{}.rows", database.name);
         let moving =
             doc! { "moveRange": rows, "toShard": to, "min": { "_id": "200" }, "max": { "_id": "600" } };
-        let moved = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| router.run("admin", moving)));
+        let moved = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| router.move_range(&moving)));
         is_moved.store(true, Ordering::Relaxed);
         moved.unwrap();
     });
