@@ -16,7 +16,8 @@ stage() {
     local name=$1 start=$SECONDS result=passed passed failed skipped inapplicable user system TIMEFORMAT='%0U %0S'
     local log=$STENTOR_STAGES/${name//[^[:alnum:]]/-}.log
     shift
-    { time "$@" >"$log" 2>&1; } 2>"${log%.log}.cpu" || result=FAILED
+    # The inner braces send the shell's report of a killed command to the log, not to the file with the times.
+    { time { "$@"; } >"$log" 2>&1; } 2>"${log%.log}.cpu" || result=FAILED
     read -r user system <"${log%.log}.cpu"
     read -r passed failed skipped inapplicable < <(counts_of "$log")
     if [ "${CI-}" = true ] && [ "$skipped" != 0 ]; then

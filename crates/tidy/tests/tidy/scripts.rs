@@ -81,6 +81,17 @@ fn report_shows_failures_and_counts_them_once() {
 }
 
 #[test]
+fn killed_stage_is_reported_as_failed() {
+    let script = "source lib/stages.sh; stage killed sh -c 'kill -9 $$'; finish";
+    let mut bash = Command::new("bash");
+    // The other test of stages uses the usual folder at the same time.
+    bash.args(["-euc", &format!("CARGO_TARGET_DIR+=/killed; {script}")]);
+    let report = String::from_utf8_lossy(&run(&mut bash).stdout).into_owned();
+    assert!(report.contains("FAILED  killed"), "{report}");
+    assert!(report.ends_with("\n0 passed, 1 failed, 0 skipped\n"), "{report}");
+}
+
+#[test]
 fn package_is_built_with_a_profile_that_fits_the_memory() {
     for (megabytes, cores, expected) in [
         ("24000", "2", "dist 2\n"),
