@@ -1,4 +1,4 @@
-//! What all kinds of entity share, and what the rest of the server knows of them: settings, internal elements, reliable
+//! The types that all kinds of entity share with the rest of the server: settings, internal elements, reliable
 //! delivery and stored records. The behaviour of accounts, rooms, nodes and remote domains is in a crate each. Those
 //! four know each other only by the types here, and the runtime holds them as [`AnyEntity`].
 //!

@@ -53,7 +53,7 @@ impl<'a> HookInvocation<'a> {
 /// The combined decision of the scripts.
 #[derive(Default)]
 pub struct HookDecision {
-    /// What happens to the stanza.
+    /// The verdict on the stanza.
     pub verdict: FilterVerdict,
     /// The name of the script, if the verdict is to drop the stanza.
     pub dropped_by: Option<String>,
