@@ -12,7 +12,7 @@ use stentor_entity_core::registry::{self, RegistryRequest};
 use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
-use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_LEVEL, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
+use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
 use crate::operations::users;
 use crate::registry::VERSION;
 use crate::target::AuditedDomain;
@@ -214,9 +214,6 @@ impl<'a> PendingAudit<'a> {
     }
 
     async fn store(&mut self) -> OperationResult<()> {
-        if self.context.format_level() < AUDIT_LEVEL {
-            return Ok(());
-        }
         let value = serde_json::to_string(&self.entry).map_err(ControlError::unexpected)?;
         let request = match self.id {
             Some(id) => RegistryRequest::Amend(id, value),

@@ -71,11 +71,6 @@ pub struct AdminContext {
 }
 
 impl AdminContext {
-    /// The format level in force.
-    pub fn format_level(&self) -> u16 {
-        self.administration.level().number()
-    }
-
     /// The configuration in force.
     pub fn config(&self) -> Arc<Config> {
         self.process.config()

@@ -98,8 +98,7 @@ impl AdminContext {
 
     fn check_level(&self, metadata: &OperationMetadata) -> OperationResult<()> {
         let what = format!("`{}`", metadata.command());
-        let needed = stentor_engine::FormatLevel::new(metadata.level);
-        self.administration.level().require(needed, what).map_err(ControlError::not_configured)
+        self.administration.level().require(metadata.level, what).map_err(ControlError::not_configured)
     }
 
     async fn execute(

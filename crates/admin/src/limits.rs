@@ -168,9 +168,6 @@ pub const FREE_BYTES_ENOUGH: u64 = 20_000_000_000;
 /// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
 pub const COMMIT_SECONDS_MAX: f64 = 0.5;
 
-/// The format level from which the audit log is stored.
-pub const AUDIT_LEVEL: u16 = 2;
-
 /// How long a response waits for an optional write to the audit log.
 pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 

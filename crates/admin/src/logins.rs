@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{CommandReply, FormatLevel};
+use stentor_engine::CommandReply;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
@@ -30,7 +30,7 @@ struct LoginRecord {
     v: u8,
     holder: LoginPrincipal,
     /// The network address from which an account's login was admitted. A request from another one is checked like a
-    /// new login, as a resumed stream is. Format level 4.
+    /// new login, as a resumed stream is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     address: Option<IpAddr>,
 }
@@ -48,7 +48,7 @@ enum LoginPrincipal {
         jid: String,
         credential: String,
         /// The result of `reconfirmed_at` at the login. It is compared for equality, so the members' clocks do not
-        /// matter. Format level 4.
+        /// matter.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reconfirmed: Option<u64>,
     },
@@ -91,7 +91,6 @@ impl AdminContext {
         let valid = format!("{kind} {now:020}");
         let expired =
             oldest.iter().filter(|record| *record.key < *valid).map(|record| (record.key.to_string(), None));
-        let address = if self.administration.level() >= FormatLevel::V4 { address } else { None };
         let value = serde_json::json!(LoginRecord { v: VERSION, holder: principal, address }).to_string();
         self.update_registry(RegistryRequest::Write(expired.chain([(name, Some(value))]).collect())).await?;
         Ok(secret)
@@ -183,11 +182,6 @@ impl AdminContext {
         proof: PasswordProof,
         peer: IpAddr,
     ) -> OperationResult<String> {
-        let needed = FormatLevel::new(3);
-        self.administration
-            .level()
-            .require(needed, "the page of an account")
-            .map_err(ControlError::not_configured)?;
         self.quotas.rate_limits.admit_owner(jid, Instant::now())?;
         self.store_login(OWNER, proof.principal, Some(peer), proof.at + OWNER_LOGIN_TTL.as_millis() as u64)
             .await

@@ -5,6 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
 
 use crate::cli::{CliError, CliSession};
 use crate::limits::{CONTROL_LONG_TIMEOUT, CONTROL_SHORT_TIMEOUT, INPUT_BYTES_MAX, LARGE_INPUT_BYTES_MAX};
@@ -91,7 +92,7 @@ pub struct OperationMetadata {
     /// The operation's effect on data: it reads, changes or destroys.
     pub effect: OperationEffect,
     /// The format level that it needs. It is refused until the cluster has that level.
-    pub level: u16,
+    pub level: FormatLevel,
     /// How long it may take.
     pub timeout: Duration,
     /// The largest input, as JSON.
@@ -105,13 +106,13 @@ pub struct OperationMetadata {
 }
 
 impl OperationMetadata {
-    /// An operation that needs format level 2, and reads or writes a few records.
+    /// An operation that works at both format levels, and reads or writes a few records.
     pub const fn new(name: &'static str, role: AdminRole, effect: OperationEffect) -> Self {
         Self {
             name,
             role,
             effect,
-            level: 2,
+            level: FormatLevel::PREVIOUS,
             timeout: CONTROL_SHORT_TIMEOUT,
             input_bytes_max: INPUT_BYTES_MAX,
             is_local: false,
@@ -121,7 +122,7 @@ impl OperationMetadata {
     }
 
     /// It works from this format level on.
-    pub const fn level(self, level: u16) -> Self {
+    pub const fn level(self, level: FormatLevel) -> Self {
         Self { level, ..self }
     }
 

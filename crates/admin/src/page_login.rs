@@ -53,7 +53,7 @@ impl AdminContext {
     /// active.
     ///
     /// # Errors
-    /// A script refuses the login, the format level is too low, a rate limit is exceeded, or the store has not responded.
+    /// A script refuses the login, a rate limit is exceeded, or the store has not responded.
     pub async fn log_in_owner(
         &self,
         address: IpAddr,

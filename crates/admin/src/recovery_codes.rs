@@ -5,7 +5,7 @@
 
 use data_encoding::BASE32_NOPAD;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{CommandReply, FormatLevel};
+use stentor_engine::CommandReply;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
@@ -43,20 +43,11 @@ fn new_code() -> OperationResult<String> {
 }
 
 impl AdminContext {
-    /// True if the format level allows recovery codes.
-    pub fn supports_recovery_codes(&self) -> bool {
-        self.administration.level() >= FormatLevel::V4
-    }
-
     /// Replaces the recovery codes of an account, and returns the new ones. They cannot be read again.
     ///
     /// # Errors
-    /// The account has no second factor, the format level is too low, or the store did not respond.
+    /// The account has no second factor, or the store did not respond.
     pub async fn create_recovery_codes(&self, jid: &BareJid) -> OperationResult<Vec<String>> {
-        self.administration
-            .level()
-            .require(FormatLevel::V4, "a recovery code")
-            .map_err(ControlError::not_configured)?;
         let factor_since = self.second_factor_since(jid).await?.ok_or_else(|| {
             ControlError::not_found(format!("{jid} has no second factor; set one up in the console first"))
         })?;

@@ -7,7 +7,6 @@ use data_encoding::BASE32_NOPAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use subtle::ConstantTimeEq as _;
@@ -113,13 +112,8 @@ impl AdminContext {
     /// Gives an account its second factor, once its owner has shown a code. That ends its logins to the console.
     ///
     /// # Errors
-    /// The code is wrong, the account has a factor, the format level is too low, or the store did not respond.
+    /// The code is wrong, the account has a factor, or the store did not respond.
     pub async fn set_second_factor(&self, jid: &BareJid, secret: &str, typed: &str) -> OperationResult<()> {
-        let needed = FormatLevel::new(3);
-        self.administration
-            .level()
-            .require(needed, "a second factor")
-            .map_err(ControlError::not_configured)?;
         let step = matching_step(secret, typed, Self::now()).ok_or_else(wrong_code_error)?;
         if self.totp_secret(jid).await?.is_some() {
             return Err(ControlError::conflict(

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use stentor_engine::{CommandReply, EntityKey, FormatLevel, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::submission::{
     RECEIPTS, StanzaSubmission, SubmissionReceipt, node_created_at, node_creation_query,
 };
@@ -88,12 +88,9 @@ impl IdempotentRequest {
     }
 
     /// Adds the node's creation time to the receipt's name. A deleted node leaves its receipts behind, and they must not
-    /// count for a new node of the same name. Below format level 4, another member would not find such a receipt.
+    /// count for a new node of the same name.
     pub(crate) async fn scope_to_current_node(self, context: &AdminContext) -> OperationResult<Self> {
         let Some((name, input_digest)) = self.receipt.clone() else { return Ok(self) };
-        if context.administration.level() < FormatLevel::V4 {
-            return Ok(self);
-        }
         let query_result = context.read(self.entity.clone(), vec![node_creation_query()]).await?;
         let Some(created) = node_created_at(&query_result) else { return Ok(self) };
         Self::with_receipt(self.entity.clone(), digest(&format!("{name} {created}")), input_digest)

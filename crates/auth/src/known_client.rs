@@ -33,7 +33,7 @@ pub struct KnownClient {
     pub current: Option<TokenRecord>,
     /// A newer token that the client has not used yet (XEP-0484 6.1).
     pub new: Option<TokenRecord>,
-    /// True if the client was removed from the account. Only its expired tokens are left. Format level 4.
+    /// True if the client was removed from the account. Only its expired tokens are left.
     #[serde(default, rename = "removed", skip_serializing_if = "std::ops::Not::not")]
     is_removed: bool,
 }

@@ -183,7 +183,7 @@ impl ConsoleRequest {
 
     /// True if the person's role and the format level allow the operation.
     pub(crate) fn is_available(&self, metadata: &OperationMetadata) -> bool {
-        self.may_call(metadata) && self.context.format_level() >= metadata.level
+        self.may_call(metadata) && self.context.administration.level() >= metadata.level
     }
 
     /// The public base URL of an account's domain.

@@ -32,7 +32,6 @@ struct TotpEnrolment {
 #[template(path = "second_factor_options.html")]
 struct SecondFactorOptions {
     csrf_token: String,
-    supports_recovery_codes: bool,
 }
 
 /// True if the settings demand a second factor, and the account that is logged in has none.
@@ -115,9 +114,6 @@ async fn submit(
             tracing::info!(%account, "an administrator has set up a second factor");
         }
     }
-    if !context.supports_recovery_codes() {
-        return Ok(Vec::new());
-    }
     context.create_recovery_codes(account).await
 }
 
@@ -139,10 +135,7 @@ async fn add_state(
             lead: "Two-factor authentication (2FA) is on.".to_owned(),
             ..NoticeBox::new(tone, text)
         });
-        page.add(SecondFactorOptions {
-            csrf_token,
-            supports_recovery_codes: context.supports_recovery_codes(),
-        });
+        page.add(SecondFactorOptions { csrf_token });
         return Ok(());
     }
     page.intro =

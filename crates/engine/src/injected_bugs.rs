@@ -30,7 +30,7 @@ impl InjectedBugs {
     pub const DISABLE_PUSH_IN_MEMORY: Self = Self(512);
     /// An account that has left a group keeps its members as contacts.
     pub const KEEP_CONTACTS_OF_A_GROUP: Self = Self(1024);
-    /// Events for webhooks do not wait for their format level.
+    /// A member starts at the newest format level, whichever level the store has.
     pub const IGNORE_THE_LEVEL: Self = Self(2048);
     /// The recipient of an offer is committed although its sender is refused.
     pub const COMMIT_THE_RECIPIENT_ALONE: Self = Self(4096);

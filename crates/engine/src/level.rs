@@ -1,7 +1,8 @@
 //! The format level: one number for what a server may store, and what it may send to other members.
 //!
 //! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it
-//! writes and sends. So the previous version can run beside it, or replace it, until the operator raises the level.
+//! writes and sends. So the previous release can run beside it, or replace it, until the operator raises the level.
+//! A server runs only at [`FormatLevel::SUPPORTED`], so code needs to ask only whether the newest level is in force.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -14,16 +15,14 @@ pub struct FormatLevel(u16);
 impl FormatLevel {
     /// The level of the last version that predates format levels.
     pub const V1: Self = Self(1);
-    /// Adds stored domains and certificates, tokens, the audit log, and the records of imports and operations.
-    pub const V2: Self = Self(2);
-    /// Adds the list of conversations to the records of accounts.
-    pub const V3: Self = Self(3);
-    /// Adds everything that is new since 0.1.0. `docs/upgrade.md` has the list.
-    pub const V4: Self = Self(4);
-    /// The level of a new store, and the one to which an upgrade leads.
-    pub const NEWEST: Self = Self::V4;
-    /// The levels that this program reads.
+    /// The level of the previous release. An older store is raised to it before a server runs.
+    pub const PREVIOUS: Self = Self(4);
+    /// The level of a new store, and the one to which an upgrade leads. `docs/upgrade.md` lists what it adds.
+    pub const NEWEST: Self = Self(5);
+    /// The levels of the stores and backups that this program opens.
     pub const READABLE: FormatLevelRange = FormatLevelRange(Self::V1, Self::NEWEST);
+    /// The levels at which this program runs as a server.
+    pub const SUPPORTED: FormatLevelRange = FormatLevelRange(Self::PREVIOUS, Self::NEWEST);
 
     /// The level with this number.
     pub const fn new(number: u16) -> Self {
@@ -54,12 +53,12 @@ impl fmt::Display for FormatLevel {
     }
 }
 
-/// The lowest and the highest level that a program reads.
+/// The lowest and the highest level that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormatLevelRange(pub FormatLevel, pub FormatLevel);
 
 impl FormatLevelRange {
-    /// True if the program reads this level.
+    /// True if the program supports this level.
     pub fn contains(self, level: FormatLevel) -> bool {
         (self.0..=self.1).contains(&level)
     }

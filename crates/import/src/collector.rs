@@ -33,14 +33,6 @@ pub(crate) struct ImportCollector<'a> {
     last: RefCell<Option<(TransferOwner, u64)>>,
     progress: &'a dyn Fn(u64),
     previous_import: ImportHistoryCache<'a>,
-    /// True if the server cannot take last logouts yet.
-    pub skips_logouts: bool,
-    /// True if the server's format level is too low for the subscribers of rooms.
-    pub skips_subscribers: bool,
-    /// True if the server cannot store the boxes and mutes of chats.
-    pub skips_chats: bool,
-    /// True if the keys and filters of push registrations are left out.
-    pub skips_push_extensions: bool,
     /// Set if there is only one source: the time up to which the changes of its files count as finished.
     pub stable_before: Option<SystemTime>,
 }
@@ -57,10 +49,6 @@ impl<'a> ImportCollector<'a> {
             last: RefCell::default(),
             progress,
             previous_import: ImportHistoryCache::new(import_history),
-            skips_logouts: false,
-            skips_subscribers: false,
-            skips_chats: false,
-            skips_push_extensions: false,
             stable_before: None,
         })
     }
@@ -102,25 +90,6 @@ impl<'a> ImportCollector<'a> {
         match record {
             TransferRecord::LastLogout { at: 0, .. } => {
                 self.report_omitted(owner, "last logouts: its time cannot be read")
-            }
-            TransferRecord::RoomSubscriber { .. } if self.skips_subscribers => {
-                self.report_omitted(owner, "subscribers of rooms: they need `stentor cluster upgrade finish`")
-            }
-            TransferRecord::Chat { .. } if self.skips_chats => self.report_omitted(
-                owner,
-                "boxes and mutes of chats: they need `stentor cluster upgrade finish`",
-            ),
-            TransferRecord::Push { service, node, resource, options, tigase: Some(_) }
-                if self.skips_push_extensions =>
-            {
-                self.report_omitted(
-                    owner,
-                    "keys and filters of push registrations: they need `stentor cluster upgrade finish`",
-                )?;
-                self.add(owner, TransferRecord::Push { service, node, resource, options, tigase: None })
-            }
-            TransferRecord::LastLogout { .. } if self.skips_logouts => {
-                self.report_omitted(owner, "last logouts: they need `stentor cluster upgrade finish`")
             }
             TransferRecord::Message(message)
                 if !message.is_waiting && (1..self.since(owner)?).contains(&message.at) =>

@@ -28,14 +28,6 @@ pub struct ImportOptions {
     pub uploads: Option<PathBuf>,
     /// The domain of the accounts, for the schema of ejabberd that does not store it.
     pub domain: Option<String>,
-    /// True if the server's format level is too low for last logouts.
-    pub skips_logouts: bool,
-    /// True if the server's format level is too low for the subscribers of rooms.
-    pub skips_subscribers: bool,
-    /// True if the server's format level is too low for the boxes and mutes of chats.
-    pub skips_chats: bool,
-    /// True if the server cannot store the keys and filters of push registrations yet.
-    pub skips_push_extensions: bool,
 }
 
 /// The kinds of sources.
@@ -109,10 +101,6 @@ pub fn read(
     progress: &dyn Fn(u64),
 ) -> Result<(ImportSpool, MigrationReport)> {
     let mut collector = ImportCollector::new(progress, import_history)?;
-    collector.skips_logouts = options.skips_logouts;
-    collector.skips_subscribers = options.skips_subscribers;
-    collector.skips_chats = options.skips_chats;
-    collector.skips_push_extensions = options.skips_push_extensions;
     // With several sources, each has only a part of an account.
     if sources.len() == 1 {
         collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use stentor_config::BlockListConfig;
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::HostRules;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::OnBehalfRequest;
@@ -67,7 +67,6 @@ struct BlockListFetcher<'a> {
 
 impl JobContext {
     pub(crate) async fn run_block_list_fetcher(&self) {
-        self.administration.wait_for_level(FormatLevel::V3).await;
         // Most servers have no block lists, and never start this job.
         while self.block_lists.sources().is_empty() && self.hosts().block_lists().is_none() {
             self.block_lists.wakeup.notified().await;

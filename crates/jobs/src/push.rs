@@ -152,7 +152,6 @@ impl JobContext {
     pub async fn notify_app(self, call: Stanza) {
         let Some((mut request, account)) = PushRequest::from_stanza(&call).zip(call.from()) else { return };
         let (verdict, answer) = self.push_apps.send(&request).await;
-        let verdict = verdict.for_level(self.administration.level());
         request.notification.last_message_body = None;
         let push_response = PushResponse { request, verdict, answer }.to_element();
         self.administration

@@ -42,13 +42,19 @@ impl MongoTopology {
     }
 }
 
-/// Returns true if the database has shards.
-pub(crate) fn run(connection: &MongoConnection) -> Result<bool, MongoCallError> {
+/// Checks that the deployment is suitable. Returns whether it has shards, and the level of the store if there is one.
+pub(crate) fn check(connection: &MongoConnection) -> Result<(bool, Option<FormatLevel>), MongoCallError> {
     let is_sharded = matches!(MongoTopology::detect(connection)?, MongoTopology::Sharded);
     if is_sharded {
         connection.watch_routers();
     }
-    match level::read(connection)? {
+    Ok((is_sharded, level::read(connection)?))
+}
+
+/// Returns true if the database has shards.
+pub(crate) fn run(connection: &MongoConnection) -> Result<bool, MongoCallError> {
+    let (is_sharded, level) = check(connection)?;
+    match level {
         None => create(connection, is_sharded)?,
         Some(found) if FormatLevel::READABLE.contains(found) => {}
         Some(found) => {

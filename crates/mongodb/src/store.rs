@@ -18,7 +18,7 @@ use std::fmt;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::{RegistryRequest, RegistryResponse};
+use stentor_engine::{FormatLevel, RegistryRequest, RegistryResponse};
 use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend, StoreError, StoreSecret};
 
 /// A store in MongoDB. Clones share their connections. All calls block.
@@ -87,6 +87,16 @@ impl MongoStore {
             heads: Mutex::default(),
             placement,
         })))
+    }
+
+    /// The format level of the collections, or `None` if there are none. Unlike [`Self::open`], this changes nothing.
+    ///
+    /// # Errors
+    /// [`MongoOpenError::Database`].
+    pub fn stored_level(config: &MongoConfig) -> Result<Option<FormatLevel>, MongoOpenError> {
+        let connection = MongoConnection::open(config).map_err(|error| config.database_error(error))?;
+        let found = MongoRetry::new(&connection, config.retry_timeout).run(|| setup::check(&connection));
+        found.map(|(_, level)| level).map_err(|error| config.database_error(error))
     }
 
     /// The store of a server without a cluster. Slots and epochs are not checked, and the caller need not number its

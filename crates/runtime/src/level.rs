@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::thread;
 use stentor_engine::FormatLevel;
 use stentor_store::{FormatLevelError, StoreError, StoreFormat};
-use tokio::sync::{Mutex, Notify, oneshot};
+use tokio::sync::{Mutex, oneshot};
 
 /// Synchronizes changes of the format level. The level itself is among the settings of the entities.
 #[derive(Default)]
 pub(crate) struct LevelSync {
-    /// Wakes the tasks that wait for a level.
-    raised: Notify,
     /// Held by the thread that waits for the store, so that there is only one.
     lock: Arc<Mutex<()>>,
 }
@@ -20,17 +18,6 @@ impl RuntimeHandle {
     /// The active format level. It only rises.
     pub fn level(&self) -> FormatLevel {
         self.hosts().level
-    }
-
-    /// Resolves once this level is active.
-    pub async fn wait_for_level(&self, level: FormatLevel) {
-        loop {
-            let raised = self.shared.settings.level_sync.raised.notified();
-            if self.level() >= level {
-                return;
-            }
-            raised.await;
-        }
     }
 
     /// Activates the store's level, which another member may have raised.
@@ -75,13 +62,11 @@ impl RuntimeHandle {
         // The store can only have a later level once this process is no longer a member.
         let level = level.min(FormatLevel::NEWEST);
         if level > self.level() {
-            self.store().activate_level(level);
             self.shared.settings.replace(|before| {
                 let mut hosts = before.clone();
                 hosts.level = level;
                 hosts
             });
-            self.shared.settings.level_sync.raised.notify_waiters();
             tracing::info!(format_level = level.number(), "the upgrade is finished");
         }
         self.level()

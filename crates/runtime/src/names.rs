@@ -1,7 +1,7 @@
 //! The names that a new account should not get: lookalikes, and those that invitations reserve.
 
 use crate::start::RuntimeHandle;
-use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::invitations::{
     reserved_lookalikes_query, reserved_name_query, reserved_names,
 };
@@ -18,20 +18,16 @@ impl RuntimeHandle {
         if !self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty() {
             return Ok(true);
         }
-        let Some(skeleton) = self.invitation_skeleton(jid) else { return Ok(false) };
+        let skeleton = self.invitation_skeleton(jid);
         let names =
             self.read_reserved_names(jid, reserved_lookalikes_query(&skeleton, crate::now().unix)).await?;
         let is_reserved = names.iter().any(|name| Some(&**name) == jid.local());
         Ok(!names.is_empty() && !is_reserved)
     }
 
-    /// The skeleton under which an invitation that reserves this address is stored. `None` below format level 4, because
-    /// the previous release would not remove that record with its invitation.
-    pub fn invitation_skeleton(&self, jid: &BareJid) -> Option<String> {
-        if self.level() < FormatLevel::V4 {
-            return None;
-        }
-        Some(format!("{:032x}", u128::from_be_bytes(skeleton_digest(jid.as_str()))))
+    /// The skeleton under which an invitation that reserves this address is stored.
+    pub fn invitation_skeleton(&self, jid: &BareJid) -> String {
+        format!("{:032x}", u128::from_be_bytes(skeleton_digest(jid.as_str())))
     }
 
     /// True if a valid invitation reserves this address.

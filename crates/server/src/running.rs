@@ -89,7 +89,6 @@ impl RunningServer {
             Ok((mut report, hosts, derive)) => {
                 let digest = settings_digest(&self.config());
                 let pending_warning = self.connections.jobs.catalog_sync.reload(hosts, derive, digest).await;
-                wiring::warn_of_level(&self.hosts());
                 self.connections.jobs.keystore.request_rescan();
                 wiring::warn_of_certificates(&self.config(), &self.connections.jobs.keystore);
                 if let Some(warning) = pending_warning {

@@ -109,7 +109,6 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     jobs.block_lists.configure(&config.block_lists);
     wiring::warn_of_certificates(&config, &jobs.keystore);
-    wiring::warn_of_level(&jobs.hosts());
     let monitor = HealthMonitor::new(jobs.clone());
     let request_handler = Arc::clone(&monitor);
     runtime.shared().set_member_request_handler(move |_, query| {

@@ -95,7 +95,9 @@ impl SimMember {
         hosts.injected_bugs = injected_bugs;
         hosts.broadcast_batch_max = 2;
         hosts.relay_subscriptions_max = if sim.is_shared() { 4 } else { 1 };
-        hosts.level = sim.level();
+        if !injected_bugs.is_enabled(InjectedBugs::IGNORE_THE_LEVEL) {
+            hosts.level = sim.level();
+        }
         let webhooks = sim.listeners.iter().map(|_| webhook());
         hosts.webhooks = webhooks.chain(sim.scripts.iter().map(|_| scripts::action_queues())).collect();
         hosts.scripts = sim.scripts.iter().flat_map(|_| scripts::scripts()).collect();

@@ -1,18 +1,16 @@
-//! A rolling upgrade of the cluster (decision 0031). The store begins at level 1, and some processes announce that
-//! they read no other level. An operator replaces them, and keeps trying to raise the level.
+//! A rolling upgrade of the cluster (decision 0031). The store begins at the previous level, and some processes
+//! announce that they support no later one. An operator replaces them, and keeps trying to raise the level.
 //!
-//! All processes run the same code. So the checks look at their output: webhooks and groups need level 2, and
-//! no process may serve a store whose level it does not read.
+//! All processes run the same code. So the checks look at the level with which entities act: it must not be above the
+//! store's, and no process may serve a store whose level it does not support.
 
 use crate::context::{ProcessId, SimContext};
 use std::collections::BTreeSet;
-use stentor_engine::{
-    EntityKey, FormatLevel, FormatLevelRange, RegistryRequest, RoutingTableChange, StoreWrite, WriteSet,
-};
+use stentor_engine::{EntityKey, FormatLevel, FormatLevelRange, RegistryRequest, RoutingTableChange};
 use stentor_store::{ClusterRegister, check_members};
 
-/// The level at the beginning. The checks know what it lacks, whichever level is the newest.
-const OLD: FormatLevel = FormatLevel::V1;
+/// The level at the beginning.
+const OLD: FormatLevel = FormatLevel::PREVIOUS;
 
 /// The state of an upgrade.
 #[derive(Debug, Default)]
@@ -42,7 +40,7 @@ impl SimContext {
         let Some(upgrade) = &mut self.upgrade else { return FormatLevelRange::default() };
         let ProcessId { index, incarnation } = self.current_process;
         if index == 0 || self.is_ending || (index, incarnation) != (1, 1) && self.random.chance(750) {
-            return FormatLevel::READABLE;
+            return FormatLevel::SUPPORTED;
         }
         upgrade.old.insert(self.current_process);
         FormatLevelRange(OLD, OLD)
@@ -66,27 +64,14 @@ impl SimContext {
         self.trace(|| "the level is raised".to_owned());
     }
 
-    /// Checks an event that the current process sends to an entity.
-    pub(crate) fn check_level_of_event(&mut self, to: &EntityKey) {
-        if self.level() == OLD && needs_level_2(to) {
-            self.history.violate(format!("{} got an event before the level allowed it", to.jid()));
+    /// Checks a write or an event of an entity of the current process, whose settings have the level `active`.
+    pub(crate) fn check_level(&mut self, owner: &EntityKey, active: FormatLevel) {
+        if active > self.level() {
+            self.history
+                .violate(format!("{} acted at level {active} before the level allowed it", owner.jid()));
         } else if self.level() != OLD && self.is_old(self.current_process) {
             self.history
                 .violate(format!("{:?} serves, and does not read the store's level", self.current_process));
         }
     }
-
-    /// Checks a write set. An event for a webhook is first written to the outbox of its source.
-    pub(crate) fn check_level_of_write(&mut self, WriteSet { owner, writes, .. }: &WriteSet) {
-        let is_event = |write: &StoreWrite| matches!(write, StoreWrite::Append(append) if String::from_utf8_lossy(&append.value).contains("urn:stentor:webhooks"));
-        if self.level() == OLD && (needs_level_2(owner) || writes.iter().any(is_event)) {
-            self.history.violate(format!("{} wrote before the level allowed it", owner.jid()));
-        }
-    }
-}
-
-/// True for the queues of webhooks and for the entity with the groups.
-fn needs_level_2(key: &EntityKey) -> bool {
-    let is_reserved = |local: &str| local.starts_with("+webhook.") || local == "+groups";
-    matches!(key, EntityKey::Service(address) if address.local().is_some_and(is_reserved))
 }

@@ -23,6 +23,20 @@ pub trait StoreFormat: Send + Sync {
     fn set_level(&self, level: FormatLevel) -> Result<(), FormatLevelError>;
 }
 
+/// Raises a store below [`FormatLevel::PREVIOUS`] to that level, and returns the level that it had. This is one atomic
+/// step, so it is safe to repeat after an interruption.
+///
+/// # Errors
+/// See [`FormatLevelError`].
+pub fn raise_old_store(format: &dyn StoreFormat) -> Result<Option<FormatLevel>, FormatLevelError> {
+    let found = format.level()?;
+    if found >= FormatLevel::PREVIOUS {
+        return Ok(None);
+    }
+    format.set_level(FormatLevel::PREVIOUS)?;
+    Ok(Some(found))
+}
+
 /// Why a level was not stored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatLevelError {

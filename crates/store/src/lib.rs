@@ -40,7 +40,7 @@
 //!
 //! `ordered/layout.rs` describes the layout of rows. An [`export`](Store::export) does not depend on it.
 //!
-//! From format level 4 on, [`Store`] and [`restore()`] compress the entries that have a stanza (`compression/`). Queries
+//! [`Store`] and [`restore()`] compress the entries that have a stanza (`compression/`). Queries
 //! and exports return them as they were written. A [`StoreBackend`] and a [`StoreReader`] see the compressed bytes.
 //!
 //! # Guarantees
@@ -96,13 +96,13 @@ pub use compression::fuzz_entry;
 pub use directory::StoreDirectoryError;
 pub use export::{ExportSummary, StoreExportError, export};
 pub use export_format::StoreSecret;
-pub use format::{FormatLevelError, StoreFormat, check_members};
+pub use format::{FormatLevelError, StoreFormat, check_members, raise_old_store};
 pub use memory::{MemoryBackend, MemoryStore};
 pub use outage::OutageLogger;
 pub use owner_index::skeleton::digest as skeleton_digest;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
 pub use readers::ReadStrategy;
-pub use register::{ClusterRegister, LaneId, SharedStore};
+pub use register::{ClusterRegister, LaneId, SharedStore, remove_stopped_members};
 pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, restore};
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;

@@ -2,7 +2,7 @@
 //! owners of slots.
 
 use crate::backend::{StoreBackend, StoreError};
-use stentor_engine::{MemberId, RegistryRequest, RegistryResponse};
+use stentor_engine::{MemberId, RegistryRequest, RegistryResponse, RoutingTableChange};
 
 /// A writing connection of a member. A member has [`LANES_MAX`](crate::limits::LANES_MAX) lanes since it joined,
 /// numbered from zero. Each counts its own batches.
@@ -41,4 +41,36 @@ pub trait SharedStore: ClusterRegister {
     /// # Errors
     /// The store cannot be opened.
     fn backend(&self, lane: LaneId) -> Result<Box<dyn StoreBackend>, StoreError>;
+}
+
+/// Removes all members of a cluster that no longer runs. A member that was killed stays in the routing table until
+/// another one removes it. `wait` must take longer than a lease lasts.
+///
+/// Returns false if a member has renewed its lease or has joined meanwhile. Then nothing is changed.
+///
+/// # Errors
+/// The store did not respond.
+pub fn remove_stopped_members(
+    register: &mut dyn ClusterRegister,
+    wait: impl FnOnce(),
+) -> Result<bool, StoreError> {
+    let failed = |response| match response {
+        RegistryResponse::Failed(reason) => StoreError::Engine(reason),
+        _ => StoreError::Corrupt("the routing table"),
+    };
+    let (base_version, unchanged) = match register.request(&RegistryRequest::Leases) {
+        RegistryResponse::Leases { version, counters } => (version, counters),
+        other => return Err(failed(other)),
+    };
+    if unchanged.is_empty() {
+        return Ok(true);
+    }
+    wait();
+    let removed = unchanged.iter().map(|(member, _)| *member).collect();
+    let change = RoutingTableChange { base_version, removed, unchanged, ..RoutingTableChange::default() };
+    match register.request(&RegistryRequest::Change(change)) {
+        RegistryResponse::Changed { .. } => Ok(true),
+        RegistryResponse::Stale { .. } => Ok(false),
+        other => Err(failed(other)),
+    }
 }

@@ -138,20 +138,17 @@ fn import_draft(
     mut reader: ExportLineReader<impl BufRead>,
     level: FormatLevel,
 ) -> Result<RestoreSummary, RestoreError> {
-    // The engine creates its files for the level that it finds.
-    StoreDirectory::open(draft, config.engine.name())
-        .map_err(StoreOpenError::from)?
-        .format()
-        .set_level(level)?;
     let mut backend = open_backend(&StoreConfig { directory: draft.to_owned(), ..config.clone() })?;
-    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, level, batches))?;
+    backend.reader().format().set_level(level)?;
+    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, batches))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
     Ok(summary)
 }
 
-/// Writes an export into an open, empty store. The store gets the format level of the export.
+/// Writes an export into an open, empty store. The store gets the format level of the export, or
+/// [`FormatLevel::PREVIOUS`] if that is higher.
 ///
 /// # Errors
 /// The store is not empty, the export is invalid, or the engine failed. Except after [`RestoreError::HasRows`], the
@@ -202,7 +199,7 @@ impl<R: BufRead> PreparedRestore<R> {
         let Self { mut reader, level } = self;
         backend.reader().format().set_level(level)?;
         before_rows()?;
-        restore_lanes::write(backend, |batches| read_rows(&mut reader, level, batches))
+        restore_lanes::write(backend, |batches| read_rows(&mut reader, batches))
     }
 }
 
@@ -221,10 +218,9 @@ fn check_empty(store: &dyn StoreReader) -> Result<(), RestoreError> {
     if is_empty { Ok(()) } else { Err(RestoreError::HasRows) }
 }
 
-/// Reads the lines after the first one, for a store of this level.
+/// Reads the lines after the first one.
 fn read_rows(
     reader: &mut ExportLineReader<impl BufRead>,
-    level: FormatLevel,
     batches: &mut RestoreBatcher,
 ) -> Result<RestoreSummary, RestoreError> {
     let mut secret = None;
@@ -245,9 +241,7 @@ fn read_rows(
             continue;
         }
         let mut row = OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?;
-        if level >= compression::LEVEL {
-            compression::compress_row(&mut row);
-        }
+        compression::compress_row(&mut row);
         batches.push(row)?;
         rows += 1;
     }
@@ -264,11 +258,12 @@ struct ExportLineReader<R> {
 }
 
 impl<R: BufRead> ExportLineReader<R> {
-    /// Reads the first line, which names the format level.
+    /// Reads the first line, and returns the format level for the restored store: that of the export, but at least one at
+    /// which a server runs.
     fn level(&mut self) -> Result<FormatLevel, RestoreError> {
         match self.next_line() {
             Ok(Some((ExportLine::StentorExport(version @ 1..=VERSION_MAX), _))) => {
-                Ok(VERSIONS.level(version))
+                Ok(VERSIONS.level(version).max(FormatLevel::PREVIOUS))
             }
             Ok(Some((ExportLine::StentorExport(version), _))) if version > VERSION_MAX => {
                 Err(RestoreError::Newer(version))

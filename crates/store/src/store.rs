@@ -13,12 +13,11 @@ use crate::{compression, sweeper, writer};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use stentor_engine::{
-    CommitError, EntityKey, Epoch, FormatLevel, GateError, Histogram, QueryResult, StoreQuery, StoreWrite,
-    WriteSet,
+    CommitError, EntityKey, Epoch, GateError, Histogram, QueryResult, StoreQuery, StoreWrite, WriteSet,
 };
 
 /// The storage engine.
@@ -222,8 +221,6 @@ impl Drop for WriteCork {
 struct StoreInner {
     sets: Arc<BoundedQueue<(u16, WriteSet)>>,
     rejects_orphans: bool,
-    /// True if the active format level allows compressed entries.
-    compresses: AtomicBool,
     readers: ReaderPools,
     statements: Arc<AtomicU64>,
     format: Arc<dyn StoreFormat>,
@@ -308,7 +305,6 @@ impl Store {
         let inner = StoreInner {
             sets,
             rejects_orphans: backend.rejects_orphans(),
-            compresses: AtomicBool::new(false),
             readers,
             statements,
             format: backend.reader().format(),
@@ -342,12 +338,6 @@ impl Store {
 
     pub(crate) fn secret(&self) -> Option<StoreSecret> {
         self.secret
-    }
-
-    /// Allows later writes to use this format level, which the store must have reached. Without a call, they are
-    /// stored in a form that every level has.
-    pub fn activate_level(&self, level: FormatLevel) {
-        self.inner.compresses.store(level >= compression::LEVEL, Ordering::Relaxed);
     }
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.
@@ -389,9 +379,7 @@ impl Store {
 
     fn push(&self, is_corked: bool, arbiter: u16, mut set: WriteSet) -> Result<(), (GateError, WriteSet)> {
         // On the caller's thread, because the one writer limits the rate of an embedded store.
-        if self.inner.compresses.load(Ordering::Relaxed) {
-            compression::compress_set(&mut set);
-        }
+        compression::compress_set(&mut set);
         let weight = set.writes.iter().map(StoreWrite::bytes).sum();
         let given_back = |(why, (_, set)): (EnqueueError, (u16, WriteSet))| (GateError::from(why), set);
         self.inner.sets.push_as(is_corked, arbiter, weight, (arbiter, set)).map_err(given_back)

@@ -80,7 +80,7 @@ pub enum TransferRecord {
         resource: Option<String>,
         /// The form with the service's secret.
         options: Option<String>,
-        /// The key and the filters of Tigase's extensions, as JSON. Format level 4.
+        /// The key and the filters of Tigase's extensions, as JSON.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         tigase: Option<String>,
     },

@@ -47,7 +47,7 @@ pub struct ImportManifest {
     /// read again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<u64>,
-    /// The offline messages of an account, if it has any. Format level 4.
+    /// The offline messages of an account, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline: Option<OfflineDigest>,
 }

@@ -6,7 +6,7 @@ use super::features::FEATURES;
 use super::iq::IqHandler;
 use super::timer::UserTimer;
 use std::sync::LazyLock;
-use stentor_engine::{Effects, FormatLevel, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::delivery::entry::EntryDirection;
 use stentor_entity_core::protocol::InternalElement;
@@ -24,8 +24,8 @@ pub struct ProtocolFeature {
     pub(crate) account_identities: &'static [(&'static str, &'static str)],
     /// Features that it adds to each account in service discovery.
     pub account_features: &'static [&'static str],
-    /// Further features of each account, which it has only from this format level on.
-    pub(crate) account_extensions: (FormatLevel, &'static [&'static str]),
+    /// Further features of each account, which other servers have added to the specification.
+    pub(crate) account_extensions: &'static [&'static str],
     /// The requests that it handles: the recipient, the namespace of the payload, and the handler.
     pub(crate) requests: &'static [(IqTarget, &'static str, IqHandler)],
     /// The namespaces of the requests on which it depends, if a listener handles them. A component can take those over.
@@ -122,7 +122,7 @@ impl ProtocolFeature {
             server_features: &[],
             account_identities: &[],
             account_features: &[],
-            account_extensions: (FormatLevel::NEWEST, &[]),
+            account_extensions: &[],
             requests: &[],
             namespaces: &[],
             guard: None,

@@ -1,4 +1,4 @@
-//! The index that finds accounts by any part of their names or addresses. It needs format level 4.
+//! The index that finds accounts by any part of their names or addresses.
 //!
 //! The first search creates it, so a server whose administrators never search does not pay for it. It is derived data
 //! in the registry, and a search checks each result against the account itself.

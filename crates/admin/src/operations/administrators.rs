@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{DISABLED, collection};
 use stentor_xmpp::BareJid;
 
@@ -53,16 +53,8 @@ impl Operation for Grant {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
-        // Otherwise the holder of a token could keep its rights after the token has expired.
-        if caller.expires.is_some() {
-            let what = "granting a role with a token that expires";
-            context
-                .administration
-                .level()
-                .require(FormatLevel::V4, what)
-                .map_err(ControlError::not_configured)?;
-        }
         let domain = limit(context, caller, self.domain)?;
+        // Without the expiry, the holder of a token could keep its rights after the token has expired.
         let mut grant = administrators::RoleGrant::new(self.role, domain, caller.expires);
         if stentor_xmpp::is_guest(&self.jid) {
             return Err(ControlError::refused("a guest cannot have a role; choose a registered account"));
@@ -234,9 +226,7 @@ pub struct Reset {
 
 impl Operation for Reset {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("admin.reset", AdminRole::Administer, OperationEffect::Changes)
-            .level(3)
-            .local_only();
+        OperationMetadata::new("admin.reset", AdminRole::Administer, OperationEffect::Changes).local_only();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

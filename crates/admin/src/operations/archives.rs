@@ -61,7 +61,7 @@ impl From<ArchivedMessage> for ArchiveEntry {
 
 impl Operation for Export {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("archive.export", AdminRole::Administer, OperationEffect::Discloses).level(1);
+        OperationMetadata::new("archive.export", AdminRole::Administer, OperationEffect::Discloses);
     type Output = ArchivePage;
 
     fn target(&self) -> OperationTarget {
@@ -128,7 +128,6 @@ impl Delete {
 impl Operation for Delete {
     const METADATA: OperationMetadata =
         OperationMetadata::new("archive.delete", AdminRole::Administer, OperationEffect::Destroys)
-            .level(1)
             .long_running();
     type Output = DeletedMessageCount;
 

@@ -40,7 +40,6 @@ pub struct BackupReport {
 impl Operation for Backup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backup", AdminRole::Administer, OperationEffect::Discloses)
-            .level(1)
             .long_running()
             .local_only()
             .part_of("backup");
@@ -71,7 +70,6 @@ pub struct Stream {}
 impl Operation for Stream {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backup.stream", AdminRole::Administer, OperationEffect::Discloses)
-            .level(1)
             .local_only()
             .part_of("backup");
     type Output = Done;

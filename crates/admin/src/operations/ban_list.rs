@@ -124,7 +124,7 @@ pub struct BanEntry {
 
 impl Operation for Banned {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.banned", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("user.banned", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<BanEntry>;
 
     fn target(&self) -> OperationTarget {

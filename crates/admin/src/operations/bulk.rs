@@ -6,7 +6,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{CREDENTIALS, collection};
 use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_runtime::PasswordOrigin;
@@ -124,7 +124,6 @@ pub struct BadRow {
 impl Operation for Bulk {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.bulk", AdminRole::Administer, OperationEffect::Changes)
-            .level(1)
             .long_running()
             .large_input();
     type Output = BulkReport;
@@ -149,12 +148,6 @@ impl Operation for Bulk {
         let has_details = rows.iter().any(|row| !row.full_name.is_empty() || !row.groups.is_empty());
         if !has_passwords && !has_details && !rows.iter().take(WALK_PAGE_SIZE).any(has_provider) {
             require_existing_account(context, caller, &rows, &host, &account_column).await?;
-        }
-        if has_details {
-            let level = context.administration.level();
-            level
-                .require(FormatLevel::V3, "a column of names or groups")
-                .map_err(ControlError::not_configured)?;
         }
         let mut report = BulkReport {
             is_dry_run: dry_run,

@@ -84,7 +84,7 @@ pub struct List {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("certificate.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("certificate.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<CertificateEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -139,7 +139,7 @@ pub struct Show {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("certificate.show", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("certificate.show", AdminRole::Read, OperationEffect::Reads);
     type Output = CertificateEntry;
 
     fn target(&self) -> OperationTarget {

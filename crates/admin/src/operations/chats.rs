@@ -73,7 +73,7 @@ fn mention_text(stanza: &str) -> Option<String> {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("chat.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+        OperationMetadata::new("chat.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<ChatEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -114,7 +114,7 @@ pub struct Delete {
 
 impl Operation for Delete {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("chat.delete", AdminRole::Administer, OperationEffect::Destroys).level(4);
+        OperationMetadata::new("chat.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = DeletedMessageCount;
 
     fn target(&self) -> OperationTarget {
@@ -145,8 +145,7 @@ pub struct DeleteMessage {
 
 impl Operation for DeleteMessage {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("chat.delete-message", AdminRole::Administer, OperationEffect::Destroys)
-            .level(4);
+        OperationMetadata::new("chat.delete-message", AdminRole::Administer, OperationEffect::Destroys);
     type Output = DeletedMessageCount;
 
     fn target(&self) -> OperationTarget {

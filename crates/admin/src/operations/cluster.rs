@@ -84,7 +84,7 @@ pub enum MemberLiveness {
 
 impl Operation for Status {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.status", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("cluster.status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ClusterReport;
 
     fn target(&self) -> OperationTarget {
@@ -156,7 +156,7 @@ pub struct Members {}
 
 impl Operation for Members {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.members", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("cluster.members", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<MemberEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -229,7 +229,7 @@ pub struct SlotLocation {
 
 impl Operation for Locate {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.locate", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("cluster.locate", AdminRole::Read, OperationEffect::Reads).global();
     type Output = SlotLocation;
 
     fn target(&self) -> OperationTarget {
@@ -279,7 +279,7 @@ impl SlotEntry {
 
 impl Operation for Slots {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.slots", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("cluster.slots", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<SlotEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -318,9 +318,7 @@ pub struct Drain {}
 
 impl Operation for Drain {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.drain", AdminRole::Administer, OperationEffect::Stops)
-            .level(1)
-            .global();
+        OperationMetadata::new("cluster.drain", AdminRole::Administer, OperationEffect::Stops).global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

@@ -32,7 +32,7 @@ pub struct ComponentEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("component.list", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("component.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ResultPage<ComponentEntry>;
 
     fn target(&self) -> OperationTarget {

@@ -43,7 +43,7 @@ pub struct ContactEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("contact.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+        OperationMetadata::new("contact.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<ContactEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -110,7 +110,7 @@ pub struct Add {
 
 impl Operation for Add {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("contact.add", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("contact.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -148,7 +148,7 @@ pub struct Remove {
 
 impl Operation for Remove {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("contact.remove", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("contact.remove", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -204,7 +204,7 @@ impl AddressEntry {
 
 impl Operation for Blocked {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("block.list", AdminRole::Administer, OperationEffect::Discloses).level(3);
+        OperationMetadata::new("block.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<AddressEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -242,7 +242,7 @@ pub struct Block {
 
 impl Operation for Block {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("block.add", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("block.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -270,7 +270,7 @@ pub struct Unblock {
 
 impl Operation for Unblock {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("block.remove", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("block.remove", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

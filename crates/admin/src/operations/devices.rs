@@ -46,7 +46,7 @@ pub struct DeviceEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("client.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("client.list", AdminRole::Read, OperationEffect::Reads);
     type Output = Vec<DeviceEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -100,7 +100,7 @@ pub struct Remove {
 
 impl Operation for Remove {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("client.remove", AdminRole::Moderate, OperationEffect::Destroys).level(1);
+        OperationMetadata::new("client.remove", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

@@ -45,9 +45,7 @@ pub struct DnsNameReport {
 
 impl Operation for Check {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("check.dns", AdminRole::Moderate, OperationEffect::Reads)
-            .level(1)
-            .long_running();
+        OperationMetadata::new("check.dns", AdminRole::Moderate, OperationEffect::Reads).long_running();
     type Output = Vec<DnsNameReport>;
 
     fn target(&self) -> OperationTarget {

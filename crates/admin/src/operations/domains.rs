@@ -176,7 +176,7 @@ pub struct DomainEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("domain.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("domain.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<DomainEntry>;
 
     fn target(&self) -> OperationTarget {

@@ -121,7 +121,7 @@ pub struct List {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("file.list", AdminRole::Administer, OperationEffect::Discloses).level(1);
+        OperationMetadata::new("file.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = ResultPage<FileEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -175,9 +175,7 @@ pub struct Delete {
 
 impl Operation for Delete {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("file.delete", AdminRole::Moderate, OperationEffect::Destroys)
-            .level(1)
-            .long_running();
+        OperationMetadata::new("file.delete", AdminRole::Moderate, OperationEffect::Destroys).long_running();
     type Output = FileEntry;
 
     /// The whole name would let a reader of the audit log download a file that was not deleted.

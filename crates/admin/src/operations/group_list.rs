@@ -105,7 +105,7 @@ impl GroupEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("group.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("group.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<GroupEntry>;
 
     fn target(&self) -> OperationTarget {

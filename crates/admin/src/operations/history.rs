@@ -135,7 +135,7 @@ pub struct Retract {
 
 impl Operation for Retract {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.retract", AdminRole::Moderate, OperationEffect::Destroys).level(3);
+        OperationMetadata::new("room.retract", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -180,7 +180,6 @@ pub struct Clear {
 impl Operation for Clear {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.clear-history", AdminRole::Moderate, OperationEffect::Destroys)
-            .level(4)
             .long_running();
     type Output = DeletedMessageCount;
 

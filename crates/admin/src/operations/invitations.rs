@@ -66,7 +66,7 @@ pub struct InvitationDetails {
 
 impl Operation for Invite {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("invite", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("invite", AdminRole::Moderate, OperationEffect::Changes);
     type Output = InvitationDetails;
 
     fn target(&self) -> OperationTarget {
@@ -103,7 +103,7 @@ impl Operation for Invite {
             Some(name) => {
                 let name = check_name_available(context, caller, &host, name).await?;
                 let account = check_name_registrable(context, &host, &name, refuses_lookalikes).await?;
-                (Some(name), context.administration.invitation_skeleton(&account))
+                (Some(name), Some(context.administration.invitation_skeleton(&account)))
             }
         };
         let mut random = [0; 16];
@@ -205,10 +205,7 @@ impl Invite {
             if head.is_directory {
                 return Err(source_conflict_error(group, false));
             }
-            named.push(match context.has_group_identities() {
-                true => format!("{id}/{}", head.created.unwrap_or(0)),
-                false => id.to_owned(),
-            });
+            named.push(format!("{id}/{}", head.created.unwrap_or(0)));
         }
         Ok(Some(named.join(" ")))
     }

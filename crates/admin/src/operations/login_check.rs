@@ -51,7 +51,6 @@ impl Operation for Check {
     // The result reveals whether a password is correct, so the call is audited. A provider may take two minutes.
     const METADATA: OperationMetadata =
         OperationMetadata::new("check.login", AdminRole::Administer, OperationEffect::Discloses)
-            .level(1)
             .long_running();
     type Output = LoginReport;
 
@@ -177,9 +176,6 @@ async fn check_account(
     identity: &ProviderIdentity,
     login_trace: &mut LoginTrace,
 ) -> OperationResult<LoginStepResult> {
-    if let Err(error) = context.providers.require_format_level() {
-        return denied(&error.message);
-    }
     let (admission, step) = match context.providers.external_state(jid).await? {
         None if context.providers.is_reserved(jid).await? => (AdmissionOutcome::Reserved, ""),
         None => (AdmissionOutcome::Created, "there is no account yet; the first login creates it"),

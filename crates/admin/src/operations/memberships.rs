@@ -33,7 +33,7 @@ pub struct Rooms {
 
 impl Operation for Rooms {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.rooms", AdminRole::Read, OperationEffect::Reads).level(3);
+        OperationMetadata::new("user.rooms", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<AddressEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -97,7 +97,7 @@ pub struct Groups {
 
 impl Operation for Groups {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.groups", AdminRole::Read, OperationEffect::Reads).level(3);
+        OperationMetadata::new("user.groups", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<AddressEntry>;
 
     fn target(&self) -> OperationTarget {

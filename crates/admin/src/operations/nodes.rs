@@ -37,7 +37,7 @@ pub struct Create {
 
 impl Operation for Create {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.create", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("node.create", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -102,7 +102,7 @@ pub struct Delete {
 
 impl Operation for Delete {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.delete", AdminRole::Administer, OperationEffect::Destroys).level(3);
+        OperationMetadata::new("node.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -174,7 +174,7 @@ impl List {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.list", AdminRole::Administer, OperationEffect::Reads).level(3);
+        OperationMetadata::new("node.list", AdminRole::Administer, OperationEffect::Reads);
     type Output = CursorPage<NodeEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -233,7 +233,7 @@ pub struct SubscriptionResult {
 
 impl Operation for Subscribe {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.subscribe", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("node.subscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = SubscriptionResult;
 
     fn target(&self) -> OperationTarget {
@@ -272,7 +272,7 @@ pub struct Unsubscribe {
 
 impl Operation for Unsubscribe {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.unsubscribe", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("node.unsubscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

@@ -129,7 +129,7 @@ pub struct HistoryPoint {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("overview", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("overview", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ServerOverview;
 
     fn target(&self) -> OperationTarget {

@@ -32,7 +32,7 @@ pub struct SettingEntry {
 
 impl Operation for Settings {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("settings", AdminRole::Administer, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("settings", AdminRole::Administer, OperationEffect::Reads).global();
     type Output = ResultPage<SettingEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -81,7 +81,7 @@ pub struct LogWarning {
 
 impl Operation for Warnings {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("warnings", AdminRole::Administer, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("warnings", AdminRole::Administer, OperationEffect::Reads).global();
     type Output = ResultPage<LogWarning>;
 
     fn target(&self) -> OperationTarget {

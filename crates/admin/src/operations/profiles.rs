@@ -49,7 +49,7 @@ pub struct ProfileEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("profile.list", AdminRole::Moderate, OperationEffect::Reads).level(1);
+        OperationMetadata::new("profile.list", AdminRole::Moderate, OperationEffect::Reads);
     type Output = Vec<ProfileEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -109,7 +109,7 @@ pub struct AccountProfile {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("profile.show", AdminRole::Moderate, OperationEffect::Reads).level(3);
+        OperationMetadata::new("profile.show", AdminRole::Moderate, OperationEffect::Reads);
     type Output = AccountProfile;
 
     fn target(&self) -> OperationTarget {
@@ -152,7 +152,6 @@ pub struct Change {
 impl Operation for Change {
     const METADATA: OperationMetadata =
         OperationMetadata::new("profile.change", AdminRole::Administer, OperationEffect::Changes)
-            .level(3)
             .large_input();
     type Output = Done;
 

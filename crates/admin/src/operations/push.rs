@@ -50,7 +50,7 @@ pub struct PushEntry {
 
 impl Operation for Check {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("check.push", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("check.push", AdminRole::Read, OperationEffect::Reads);
     type Output = Vec<PushEntry>;
 
     fn target(&self) -> OperationTarget {

@@ -68,7 +68,7 @@ impl RoomDefaults {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.defaults", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("room.defaults", AdminRole::Read, OperationEffect::Reads);
     type Output = RoomDefaults;
 
     fn target(&self) -> OperationTarget {

@@ -99,7 +99,7 @@ async fn occupant_count(context: &AdminContext, room: &EntityKey) -> Option<u64>
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("room.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<RoomEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -204,7 +204,7 @@ pub struct RoomMember {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.show", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("room.show", AdminRole::Read, OperationEffect::Reads);
     type Output = RoomDetails;
 
     fn target(&self) -> OperationTarget {
@@ -283,7 +283,7 @@ pub struct Create {
 
 impl Operation for Create {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.create", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("room.create", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -314,7 +314,7 @@ pub struct Destroy {
 
 impl Operation for Destroy {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.destroy", AdminRole::Moderate, OperationEffect::Destroys).level(1);
+        OperationMetadata::new("room.destroy", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -350,7 +350,7 @@ pub struct Affiliate {
 
 impl Operation for Affiliate {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.affiliate", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("room.affiliate", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -397,7 +397,7 @@ pub struct Config {
 
 impl Operation for Config {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.config", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("room.config", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     /// A value may be the room's password, so the log has only the names.

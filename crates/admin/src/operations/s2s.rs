@@ -48,7 +48,7 @@ pub struct PeerEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<PeerEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -137,7 +137,6 @@ pub struct ConnectAttemptEntry {
 impl Operation for Check {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.check", AdminRole::Moderate, OperationEffect::Reads)
-            .level(1)
             .long_running()
             .global();
     type Output = ReachabilityReport;
@@ -211,10 +210,7 @@ pub struct Show {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads)
-            .level(1)
-            .long_running()
-            .global();
+        OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads).long_running().global();
     type Output = PeerDetails;
 
     fn target(&self) -> OperationTarget {
@@ -241,7 +237,6 @@ pub struct Connect {
 impl Operation for Connect {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.connect", AdminRole::Moderate, OperationEffect::Changes)
-            .level(1)
             .long_running()
             .global();
     type Output = PeerDetails;
@@ -285,7 +280,6 @@ pub struct Close {
 impl Operation for Close {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.close", AdminRole::Moderate, OperationEffect::Changes)
-            .level(1)
             .long_running()
             .global();
     type Output = PeerDetails;

@@ -24,7 +24,7 @@ pub struct Block {
 
 impl Operation for Block {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.block", AdminRole::Moderate, OperationEffect::Changes).level(3).global();
+        OperationMetadata::new("s2s.block", AdminRole::Moderate, OperationEffect::Changes).global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -62,9 +62,7 @@ pub struct Unblock {
 
 impl Operation for Unblock {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.unblock", AdminRole::Moderate, OperationEffect::Changes)
-            .level(3)
-            .global();
+        OperationMetadata::new("s2s.unblock", AdminRole::Moderate, OperationEffect::Changes).global();
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -151,7 +149,7 @@ pub struct BlockListEntry {
 
 impl Operation for Blocked {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("s2s.blocked", AdminRole::Read, OperationEffect::Reads).level(3).global();
+        OperationMetadata::new("s2s.blocked", AdminRole::Read, OperationEffect::Reads).global();
     type Output = FederationBlocks;
 
     fn target(&self) -> OperationTarget {

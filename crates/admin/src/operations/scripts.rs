@@ -85,7 +85,7 @@ impl ScriptEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("script.list", AdminRole::Read, OperationEffect::Reads).level(3).global();
+        OperationMetadata::new("script.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ScriptList;
 
     fn target(&self) -> OperationTarget {

@@ -245,7 +245,7 @@ pub struct SentStanza {
 
 impl Operation for SendStanza {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("stanza.send", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("stanza.send", AdminRole::Administer, OperationEffect::Changes);
     type Output = SentStanza;
 
     fn target(&self) -> OperationTarget {

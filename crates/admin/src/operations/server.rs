@@ -76,7 +76,7 @@ impl UploadStatus {
 
 impl Operation for Status {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).level(1).global();
+        OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ServerStatus;
 
     fn target(&self) -> OperationTarget {
@@ -159,9 +159,7 @@ pub struct ReloadReport {
 
 impl Operation for Reload {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("reload", AdminRole::Administer, OperationEffect::Changes)
-            .level(1)
-            .local_only();
+        OperationMetadata::new("reload", AdminRole::Administer, OperationEffect::Changes).local_only();
     type Output = ReloadReport;
 
     fn target(&self) -> OperationTarget {
@@ -210,7 +208,6 @@ pub struct Stop {
 impl Operation for Stop {
     const METADATA: OperationMetadata =
         OperationMetadata::new("stop", AdminRole::Administer, OperationEffect::Stops)
-            .level(1)
             .long_running()
             .local_only();
     type Output = Done;

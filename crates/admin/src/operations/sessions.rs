@@ -52,7 +52,7 @@ impl SessionEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("session.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("session.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<SessionEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -149,7 +149,7 @@ pub struct EndedSessionCount {
 
 impl Operation for Kick {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("session.kick", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("session.kick", AdminRole::Moderate, OperationEffect::Changes);
     type Output = EndedSessionCount;
 
     fn target(&self) -> OperationTarget {

@@ -46,7 +46,7 @@ macro_rules! ranking {
         }
 
         impl Operation for $name {
-            const METADATA: OperationMetadata = OperationMetadata::new($command, AdminRole::Read, OperationEffect::Reads).level(1).long_running();
+            const METADATA: OperationMetadata = OperationMetadata::new($command, AdminRole::Read, OperationEffect::Reads).long_running();
             type Output = SpaceReport;
 
             fn target(&self) -> OperationTarget {

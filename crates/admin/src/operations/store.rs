@@ -44,7 +44,6 @@ impl Check {
 impl Operation for Check {
     const METADATA: OperationMetadata =
         OperationMetadata::new("store.check", AdminRole::Administer, OperationEffect::Reads)
-            .level(1)
             .long_running()
             .local_only()
             .part_of("store check");

@@ -41,7 +41,7 @@ pub struct RoomSubscriberEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.subscribers", AdminRole::Read, OperationEffect::Reads).level(4);
+        OperationMetadata::new("room.subscribers", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<RoomSubscriberEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -89,7 +89,7 @@ pub struct Subscribe {
 
 impl Operation for Subscribe {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.subscribe", AdminRole::Administer, OperationEffect::Changes).level(4);
+        OperationMetadata::new("room.subscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -131,7 +131,7 @@ pub struct Unsubscribe {
 
 impl Operation for Unsubscribe {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("room.unsubscribe", AdminRole::Moderate, OperationEffect::Changes).level(4);
+        OperationMetadata::new("room.unsubscribe", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

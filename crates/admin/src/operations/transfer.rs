@@ -89,7 +89,6 @@ pub struct DomainImportSettings {
 impl Operation for Describe {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.domain", AdminRole::Administer, OperationEffect::Reads)
-            .level(1)
             .local_only()
             .part_of("import");
     type Output = DomainImportSettings;
@@ -215,7 +214,6 @@ pub struct QueryPrevious {
 impl Operation for QueryPrevious {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.earlier", AdminRole::Administer, OperationEffect::Reads)
-            .level(3)
             .large_input()
             .local_only()
             .part_of("import");
@@ -338,7 +336,6 @@ pub struct File {
 impl Operation for File {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.file", AdminRole::Administer, OperationEffect::Changes)
-            .level(1)
             .long_running()
             .large_input()
             .local_only()
@@ -385,7 +382,6 @@ pub struct ListOwners {
 impl Operation for ListOwners {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.list", AdminRole::Administer, OperationEffect::Reads)
-            .level(1)
             .local_only()
             .part_of("export");
     type Output = Value;
@@ -436,7 +432,6 @@ pub struct Export {
 impl Operation for Export {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.export", AdminRole::Administer, OperationEffect::Discloses)
-            .level(1)
             .local_only()
             .part_of("export");
     type Output = Value;

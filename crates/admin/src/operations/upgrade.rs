@@ -51,7 +51,7 @@ impl UpgradeReport {
         });
         let mut members: Vec<_> = members.collect();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let level = context.format_level();
+        let level = context.administration.level().number();
         let newest_level = FormatLevel::NEWEST.number();
         Self { level, newest_level, is_finished: level == newest_level, members }
     }
@@ -86,9 +86,7 @@ impl UpgradeReport {
 
 impl Operation for Status {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads)
-            .level(1)
-            .global();
+        OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = UpgradeReport;
 
     fn target(&self) -> OperationTarget {
@@ -122,7 +120,6 @@ pub struct Finish {}
 impl Operation for Finish {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.upgrade.finish", AdminRole::Administer, OperationEffect::Destroys)
-            .level(1)
             .global();
     type Output = UpgradeReport;
 

@@ -49,7 +49,7 @@ pub struct AccountCounts {
 
 impl Operation for Count {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.count", AdminRole::Read, OperationEffect::Reads).level(1).long_running();
+        OperationMetadata::new("user.count", AdminRole::Read, OperationEffect::Reads).long_running();
     type Output = AccountCounts;
 
     fn target(&self) -> OperationTarget {

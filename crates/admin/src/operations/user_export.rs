@@ -42,7 +42,6 @@ pub struct AccountExport {
 impl Operation for Export {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.export", AdminRole::Administer, OperationEffect::Discloses)
-            .level(1)
             .long_running()
             .part_of("export");
     type Output = AccountExport;

@@ -68,7 +68,7 @@ pub struct UserEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<UserEntry>;
 
     fn target(&self) -> OperationTarget {
@@ -207,7 +207,7 @@ pub struct UserMatches {
 impl Operation for Search {
     // It reveals names, so it needs the role of `profile show`.
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.search", AdminRole::Moderate, OperationEffect::Reads).level(4);
+        OperationMetadata::new("user.search", AdminRole::Moderate, OperationEffect::Reads);
     type Output = UserMatches;
 
     fn target(&self) -> OperationTarget {
@@ -285,7 +285,7 @@ pub struct DisabledEntry {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.show", AdminRole::Read, OperationEffect::Reads).level(1);
+        OperationMetadata::new("user.show", AdminRole::Read, OperationEffect::Reads);
     type Output = UserDetails;
 
     fn target(&self) -> OperationTarget {

@@ -7,7 +7,7 @@ use stentor_entity_core::protocol::accounts;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_runtime::PasswordOrigin;
 use stentor_runtime::limits::COMMAND_TIMEOUT;
 use stentor_xmpp::BareJid;
@@ -39,7 +39,7 @@ pub struct Add {
 
 impl Operation for Add {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.add", AdminRole::Administer, OperationEffect::Changes).level(1);
+        OperationMetadata::new("user.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -105,7 +105,7 @@ pub struct Passwd {
 
 impl Operation for Passwd {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.passwd", AdminRole::Administer, OperationEffect::Changes).level(1);
+        OperationMetadata::new("user.passwd", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -162,7 +162,7 @@ pub struct Disable {
 
 impl Operation for Disable {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.disable", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("user.disable", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -192,7 +192,7 @@ pub struct Enable {
 
 impl Operation for Enable {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.enable", AdminRole::Moderate, OperationEffect::Changes).level(1);
+        OperationMetadata::new("user.enable", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
@@ -205,7 +205,7 @@ impl Operation for Enable {
             caller.require_administrator("enabling an account that its login provider has disabled")?;
         }
         // The provider can disable the account after that check, so the account repeats it.
-        if caller.role < AdminRole::Administer && context.administration.level() >= FormatLevel::V4 {
+        if caller.role < AdminRole::Administer {
             context.send_request(&self.jid, accounts::EnableUnlessSuspended {}).await?;
         } else {
             context.send_request(&self.jid, accounts::EnableAccount {}).await?;
@@ -233,7 +233,6 @@ pub struct Remove {
 impl Operation for Remove {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.remove", AdminRole::Administer, OperationEffect::Destroys)
-            .level(1)
             .long_running();
     type Output = Done;
 
@@ -303,7 +302,7 @@ pub struct Befriend {
 
 impl Operation for Befriend {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.befriend", AdminRole::Administer, OperationEffect::Changes).level(1);
+        OperationMetadata::new("user.befriend", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

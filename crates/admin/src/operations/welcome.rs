@@ -31,7 +31,7 @@ pub struct WelcomeMessage {
 
 impl Operation for Show {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("welcome.show", AdminRole::Read, OperationEffect::Reads).level(3);
+        OperationMetadata::new("welcome.show", AdminRole::Read, OperationEffect::Reads);
     type Output = WelcomeMessage;
 
     fn target(&self) -> OperationTarget {
@@ -67,7 +67,7 @@ pub struct Change {
 
 impl Operation for Change {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("welcome.change", AdminRole::Administer, OperationEffect::Changes).level(3);
+        OperationMetadata::new("welcome.change", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
 
     fn target(&self) -> OperationTarget {

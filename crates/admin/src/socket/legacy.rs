@@ -203,12 +203,7 @@ mod tests {
         let configure = r#"{"room":{"room":"a@b","action":{"configure":{"settings":[["x","y=z"]]}}}}"#;
         check("room.config", json!({ "room": "a@b", "settings": ["x=y=z"] }), configure);
         for legacy_format in LEGACY_FORMATS {
-            assert_eq!(
-                OperationEntry::find(legacy_format.operation).unwrap().metadata.level,
-                1,
-                "{}",
-                legacy_format.operation
-            );
+            assert!(OperationEntry::find(legacy_format.operation).is_ok(), "{}", legacy_format.operation);
         }
     }
 }

@@ -41,10 +41,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let title =
         overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
     page.add(connections(&title, &open));
-    // Blocks need format level 3.
-    if let Ok(blocks) = request.call(&s2s_blocks::Blocked { address: None }).await {
-        add_blocks(&mut page, request, &blocks);
-    }
+    let blocks = request.call(&s2s_blocks::Blocked { address: None }).await?;
+    add_blocks(&mut page, request, &blocks);
     Ok(page)
 }
 

@@ -22,7 +22,7 @@ pub struct ExternalIdentity {
     #[serde(default)]
     pub confirmed: u64,
     /// When the person last showed a signed token after the previous one had expired, in milliseconds since 1970 UTC.
-    /// A login to a web page ends when this changes. Format level 4.
+    /// A login to a web page ends when this changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reconfirmed: Option<u64>,
     /// The latest change of the password that the provider has named: a time, or `PASSWORD_WAS_RESET`.

@@ -36,7 +36,7 @@ pub struct StoredInvitation {
     pub hash: Box<str>,
     /// The localpart of the account, unless the invited person may choose it.
     pub name: Option<Box<str>>,
-    /// A text that all names which look like `name` share (UTS 39). Format level 4.
+    /// A text that all names which look like `name` share (UTS 39).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skeleton: Option<Box<str>>,
     /// The address that becomes a contact of the account.

@@ -72,7 +72,7 @@ pub struct RoleScope {
     pub domain: Option<String>,
     /// When the role was granted, in milliseconds since 1970 UTC.
     pub since: u64,
-    /// When the role ends, because the token that granted it expires. Format level 4.
+    /// When the role ends, because the token that granted it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<u64>,
 }

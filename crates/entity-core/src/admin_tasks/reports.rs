@@ -33,7 +33,7 @@ pub struct UserReport {
     pub reporter: String,
     /// The address that the user has blocked. It may have a resource.
     pub reported: String,
-    /// The person behind it, if it is a nickname in a room of the same host. Format level 3.
+    /// The person behind it, if it is a nickname in a room of the same host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
     /// `spam`, `abuse`, `none`, or another reason that the client has named.

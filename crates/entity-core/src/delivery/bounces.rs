@@ -13,8 +13,8 @@ use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use std::collections::VecDeque;
 use stentor_engine::{
-    CommandReply, Effects, EntityEvent, EntityKey, FormatLevel, ForwardConfirmation, ForwardId,
-    ForwardOutcome, ForwardedStanza, LogId, Now, RequestId,
+    CommandReply, Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome,
+    ForwardedStanza, LogId, Now, RequestId,
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaError};
 
@@ -80,9 +80,6 @@ fn send_unstored(domain: EntityKey, error: Stanza, effects: &mut Effects) {
 impl Hosts {
     /// The host that stores the bounces of addresses at this domain, even if it is closed.
     pub(crate) fn bounce_host(&self, domain: &str) -> Option<EntityKey> {
-        if self.level < FormatLevel::V4 {
-            return None;
-        }
         let served = self.domains.find(domain)?;
         BareJid::new(None, &served.host.domain).ok().map(EntityKey::User)
     }

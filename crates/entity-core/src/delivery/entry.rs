@@ -12,7 +12,7 @@
 //! - `same='…'`: the entry with this number has the same message, for another client.
 //! - `alias='…'`: the id that an imported message had at its old server, percent-encoded.
 //! - `watch='1'`: a webhook gets an event if no client acknowledges the message.
-//! - `read='1'`: an imported message that its recipient had got at the old server. It needs format level 4.
+//! - `read='1'`: an imported message that its recipient had got at the old server.
 
 use super::DedupKey;
 use crate::Hosts;
@@ -20,7 +20,7 @@ use bytes::Bytes;
 use std::fmt::Display;
 use std::io::Write;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_engine::{FormatLevel, LogAppend, LogId, Now, StreamId};
+use stentor_engine::{LogAppend, LogId, Now, StreamId};
 use stentor_upload::percent_encode;
 use stentor_xml::{raw_attribute, raw_attributes};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
@@ -91,9 +91,7 @@ pub fn contact(address: &Jid) -> Box<str> {
 /// True if the messages with this address are a chat apart from those with its bare address. That holds for the
 /// occupants of this server's rooms.
 pub fn has_own_chat(address: &Jid, hosts: &Hosts) -> bool {
-    hosts.level >= FormatLevel::V4
-        && hosts.is_room_service(address.domain())
-        && address.as_str().len() <= CONTACT_BYTES_MAX
+    hosts.is_room_service(address.domain()) && address.as_str().len() <= CONTACT_BYTES_MAX
 }
 
 fn as_display(value: &Option<impl Display>) -> Option<&dyn Display> {

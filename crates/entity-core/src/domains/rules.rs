@@ -18,7 +18,7 @@ pub struct HostRules {
     /// See [`crate::room_model::room_defaults`]. Only a host has them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub room_defaults: BTreeMap<String, String>,
-    /// The message that each new account gets. Only a host has one. It needs format level 3.
+    /// The message that each new account gets. Only a host has one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub welcome: String,
     /// The bare addresses whose stanzas are refused.

@@ -10,7 +10,7 @@ use crate::protocol::groups::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -94,7 +94,6 @@ impl PendingUpdates {
 pub(super) struct UpdateContext<'a> {
     pub now: Now,
     pub version: u64,
-    pub level: FormatLevel,
     pub host: &'a str,
     /// The domain of the host's rooms.
     pub rooms: Option<&'a str>,
@@ -164,7 +163,7 @@ impl LoadedGroup {
         let user = |local: &String| (local.clone(), head.has_room && self.stored.member(local).is_some());
         let batch = self.pending.room_members.iter().take(ROOM_BATCH_SIZE);
         // Imported members, and those with whom the room begins, only get a bookmark.
-        let can_announce = context.level >= FormatLevel::V4 && head.room_since != 0;
+        let can_announce = head.room_since != 0;
         let is_announced = |local: &&String| {
             let member = self.stored.member(local);
             can_announce

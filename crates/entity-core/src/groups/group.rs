@@ -6,7 +6,7 @@ use super::records::{GROUP_RECORDS, GroupImport, GroupRecord, MEMBERS, MemberRec
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, FormatLevel};
+use stentor_engine::Effects;
 
 #[derive(Debug)]
 pub(super) struct LoadedGroup {
@@ -92,7 +92,7 @@ fn localparts(users: &[NewGroupMember]) -> BTreeSet<&str> {
 
 impl GroupDraft<'_> {
     /// Applies a change that is not [refused](LoadedGroup::rejection).
-    pub(super) fn apply(&mut self, change: GroupChange, level: FormatLevel) {
+    pub(super) fn apply(&mut self, change: GroupChange) {
         let head = &mut self.group.stored.head;
         if let Some(GroupImport::Renewable(known)) = &mut head.imported {
             known.is_used = true;
@@ -101,7 +101,7 @@ impl GroupDraft<'_> {
             GroupEdit::Put { name, has_room, members, imported: group_import, entry, .. } => {
                 let is_imported = group_import.is_some();
                 if !head.continues_with(entry.as_deref()) {
-                    head.created = (level >= FormatLevel::V3).then_some(self.version);
+                    head.created = Some(self.version);
                     head.room_since = 0;
                 }
                 if !head.exists || is_imported {

@@ -175,7 +175,7 @@ pub struct RoomClaim {
     pub since: u64,
     /// The last version that the room has applied.
     pub version: u64,
-    /// True if the room stores who is in the group. It needs format level 4.
+    /// True if the room stores who is in the group. Claims from before format level 4 lack it.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub lists_members: bool,
 }

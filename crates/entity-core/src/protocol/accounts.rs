@@ -51,7 +51,7 @@ elements! { "urn:stentor:clients:1";
     DisableAccount = "disable" -> () { reason: Option<String> }
     /// Enables a disabled account.
     EnableAccount = "enable" -> () {}
-    /// Enables a disabled account, unless its login provider has disabled it. Format level 4.
+    /// Enables a disabled account, unless its login provider has disabled it.
     EnableUnlessSuspended = "enable-unless-suspended" -> () {}
     /// Asks whether the account is disabled.
     GetAccountState = "state" -> AccountState {}
@@ -82,12 +82,12 @@ elements! { "urn:stentor:logins:1";
     /// Creates an account without a password, for the provider's person with this id. It needs no account.
     CreateExternalAccount = "create" {
         id: Option<String>,
-        /// The source of the id, from format level 3.
+        /// The source of the id.
         issuer: Option<String>,
         /// True if the person has just presented a signed token.
         is_confirmed: bool = FlagAttribute("confirm", "true"),
         is_by_operator: bool = FlagAttribute("operator", "true"),
-        /// When the person's password last changed. Format level 3.
+        /// When the person's password last changed.
         password_changed: Option<String> = "changed",
     }
     /// The provider knows the person. With `relinks`, the account takes this id in place of its own.
@@ -98,7 +98,7 @@ elements! { "urn:stentor:logins:1";
         relinks: bool = FlagAttribute("relink", "true"),
         password_changed: Option<String> = "changed",
         /// Revokes the tokens of devices if the person's previous signed token was presented before this time, in
-        /// milliseconds since 1970 UTC. Format level 4.
+        /// milliseconds since 1970 UTC.
         expiry_cutoff: Option<u64> = "cutoff",
     }
     /// The account can be used.
@@ -144,8 +144,7 @@ pub fn is_account_notice(call: &Stanza) -> bool {
 }
 
 elements! { super::DOMAINS;
-    /// From an account that is erased with its domain, to a sender: settle the confirmed messages now. It needs format
-    /// level 4.
+    /// From an account that is erased with its domain, to a sender: settle the confirmed messages now.
     SettleRequest = "settle" {}
 }
 

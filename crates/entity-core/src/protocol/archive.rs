@@ -6,7 +6,7 @@ as_json! { "urn:stentor:archive:1";
     DeleteArchived = "delete" -> DeleteArchivedResponse, DeleteArchivedResponse = "deleted",
 }
 
-/// Deletes messages from the archive. It needs format level 4.
+/// Deletes messages from the archive.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DeleteArchived {
     /// The messages.

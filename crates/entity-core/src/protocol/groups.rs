@@ -65,7 +65,7 @@ pub struct GroupRoomUpdate {
     pub is_imported: bool,
     /// Localparts, each with true for a member.
     pub people: Vec<(String, bool)>,
-    /// Those of `people` who get a notice if they are new to the group. It needs format level 4.
+    /// Those of `people` who get a notice if they are new to the group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub announced: Vec<String>,
 }
@@ -83,7 +83,7 @@ pub struct GroupRoomUpdateAck {
     pub since: Option<u64>,
 }
 
-/// A group's room has lost something that the group may have given it. It is a reliable message, from format level 3.
+/// A group's room has lost something that the group may have given it. It is a reliable message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupRoomLoss {
     /// The group's id.

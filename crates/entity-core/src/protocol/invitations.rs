@@ -11,7 +11,7 @@ elements! { "urn:stentor:invitations:1";
         name: Option<String>,
         contact: Option<String>,
         groups: Option<String>,
-        /// A text that all names which look like `name` share (UTS 39). Format level 4.
+        /// A text that all names which look like `name` share (UTS 39).
         skeleton: Option<String>,
     }
     /// An account invites somebody. If the host stores the invitation, it sends the client this response.
@@ -31,9 +31,9 @@ elements! { "urn:stentor:invitations:1";
     InvitationDetails = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
     /// From an account to its host: it was removed.
     AccountRemovalNotice = "removed" {}
-    /// From an account to its host: its generation has ended. Format level 3.
+    /// From an account to its host: its generation has ended.
     GenerationEndNotice = "ended" {}
-    /// From an account to its host, or the reverse: the sender has used up or refused this token. Format level 4.
+    /// From an account to its host, or the reverse: the sender has used up or refused this token.
     InvitationEndNotice = "invalid" { token: String }
 }
 

@@ -1,7 +1,6 @@
 //! Elements between nodes, their service and accounts. Times are in milliseconds since 1970 UTC.
 
 use super::{ChildElements, FlagAttribute, TextChildren, TextContent};
-use stentor_engine::FormatLevel;
 use stentor_xmpp::{BareJid, Jid};
 
 const NS: &str = "urn:stentor:nodes:1";
@@ -28,7 +27,7 @@ elements! { NS;
     LegacyRelations = "earlier" { relations: String = TextContent }
     /// From an account: it was removed. From the service to a node: this account was.
     NodeUserRemoval = "removed" { jid: Option<BareJid> }
-    /// To an account: the sender has given it a right, at this time from format level 4 on.
+    /// To an account: the sender has given it a right, at this time. Notices from before format level 4 lack it.
     GrantNotice = "granted" { at: Option<u64> }
     /// From a node to an account: whether it wants to know when clients come online.
     PresenceInterest = "follows" { is: bool }
@@ -63,22 +62,15 @@ elements! { NS;
     PepMaintenance = "upkeep" {}
 }
 
-impl GrantNotice {
-    /// The notice of a right that was given at this time.
-    pub fn new(level: FormatLevel, at: u64) -> Self {
-        Self { at: (level >= FormatLevel::V4).then_some(at) }
-    }
-}
-
 impl RelaySubscriberUpdate {
     /// True if the subscriber has ended the subscription, and still gets the notifications before this change.
     pub fn is_unsubscription(&self) -> bool {
         self.has_ended && self.is_approved
     }
 
-    /// True if the subscription ends at once. Below format level 4, a node may send a ban like an unsubscription.
-    pub fn is_revocation(&self, level: FormatLevel) -> bool {
-        self.has_ended && (!self.is_approved || level < FormatLevel::V4)
+    /// True if the subscription ends at once.
+    pub fn is_revocation(&self) -> bool {
+        self.has_ended && !self.is_approved
     }
 }
 

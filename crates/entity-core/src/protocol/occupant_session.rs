@@ -21,21 +21,19 @@ pub enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
     /// In the presence that lets a client in: its first message follows this position. With `has_history`, the history
-    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it. That needs format level 4, and so
-    /// does the first [`Self::PresencePosition`].
+    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it.
     Welcome { session_id: u64, position: &'a str, has_history: bool, presence_position: Option<u64> },
     /// In the subject that follows the history. It counts only at the position `after`, and moves the reader to `id`.
     /// It has no `id` if it responds to a request.
     HistoryEnd { after: &'a str, id: Option<&'a str> },
     /// In the error that refuses a client's presence. If the client is in the room, its session `retained` continues.
     Rejection { session_id: u64, retained: Option<u64> },
-    /// In a message. It counts only at the position `after`, and moves the reader to `id`. Below format level 4,
-    /// messages of the history have no `id`.
+    /// In a message. It counts only at the position `after`, and moves the reader to `id`.
     Message { after: &'a str, id: Option<&'a str> },
     /// From the room, which may have failed to deliver something: the position at which the reader should be. `None` if
     /// the client is not in the room.
     LastPosition(Option<&'a str>),
-    /// From the room: it has sent all changes of presence up to this position. That needs format level 4.
+    /// From the room: it has sent all changes of presence up to this position.
     PresencePosition(u64),
     /// From the account: requests the messages after a position. Without one, the client waits to enter or to leave.
     /// With `wants_history`, it lacks the end of the history. It may have missed presence after the

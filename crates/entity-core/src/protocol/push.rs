@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::FormatLevel;
 
 const NS: &str = "urn:stentor:push:1";
 
@@ -128,19 +127,6 @@ pub enum PushVerdict {
     MessageLater(u64),
     /// The service refuses the device, and wants no retry. A wrong setting may be the cause, so the registration stays.
     DeviceRejected,
-}
-
-impl PushVerdict {
-    /// The closest verdict that all members know at this format level.
-    #[must_use]
-    pub fn for_level(self, level: FormatLevel) -> Self {
-        match self {
-            _ if level >= FormatLevel::V4 => self,
-            Self::MessageRejected | Self::DeviceRejected => Self::Misconfigured,
-            Self::MessageLater(delay) => Self::Later(delay),
-            _ => self,
-        }
-    }
 }
 
 /// From the server to the account.

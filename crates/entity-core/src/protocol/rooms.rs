@@ -18,20 +18,20 @@ elements! { NS;
     /// From an account to such a room: it was removed.
     RoomUserRemoval = "removed" {}
     /// In an account's retraction: when an earlier account with its name was removed, in milliseconds since 1970 UTC.
-    /// Older messages are not its own. Format level 4.
+    /// Older messages are not its own.
     PredecessorRemoval = "predecessor" { at: u64 }
     /// In a stored message: the message before it.
     PreviousMessageId = "follows" { id: LogId }
     /// In a message that a room sends for somebody: the real address. The account applies its rules about senders to it.
-    /// From format level 4 on, also in a request to a device, and in a node's messages about a subscription that an
+    /// It is also in a request to a device, and in a node's messages about a subscription that an
     /// owner has given.
     MessageAuthor = "author" { jid: Jid }
     /// Beside a request for claims: the notification that a mentioned person gets if the scripts agree.
     PendingMention = "mention" { author: Option<Jid>, mentions: Option<Element> = ChildElements }
-    /// In a stored message: the accounts that may have got a mention of it. Format level 4.
+    /// In a stored message: the accounts that may have got a mention of it.
     MentionedAccounts = "mentioned" { accounts: Vec<BareJid> = TextChildren("jid", NS) }
     /// From a room to an account: the messages with these archive ids are gone, and so are their mentions. `oldest`
-    /// is the log entry of the oldest of them. Format level 4.
+    /// is the log entry of the oldest of them.
     MentionWithdrawal = "unmention" { oldest: LogId, ids: Vec<String> = TextChildren("id", NS) }
     /// An operator removes a batch of a room's log. Without `before`, the room chooses the current end of its log.
     ClearRoomHistory = "clear" -> ClearedBatch { after: LogId, before: Option<LogId> }

@@ -20,7 +20,7 @@ pub struct RoomSubscription {
     pub is_over: bool,
     /// The messages that the account may read.
     pub log: RoomLogRange,
-    /// The parts of `log` during which the account did not subscribe, the oldest first. They need format level 4.
+    /// The parts of `log` during which the account did not subscribe, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<SubscriptionGap>,
 }

@@ -5,7 +5,6 @@ use super::privileges::OccupantRole;
 use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::FormatLevel;
 use stentor_xmpp::{StanzaCondition, StanzaError};
 use subtle::ConstantTimeEq;
 
@@ -25,11 +24,6 @@ const TEXT_MAX: usize = 1_024;
 pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
 /// The prefix that these fields had at first. Forms may still use it.
 const REGISTERED_FIELDS: &str = "muc#roomconfig_";
-
-/// The field for the room's node. It exists from [`NODE_FIELD_LEVEL`] on.
-pub const NODE_FIELD: &str = "muc#roomconfig_pubsub";
-/// The format level from which a room stores its node. An earlier release would drop the value.
-pub const NODE_FIELD_LEVEL: FormatLevel = FormatLevel::V4;
 
 /// The occupants who may send private messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -260,7 +254,7 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
         FieldAccessor::Flag(|config| &mut config.subscribes_members),
     ),
     (
-        NODE_FIELD,
+        "muc#roomconfig_pubsub",
         "The URI of the room's PubSub node or space",
         FieldAccessor::Text(|config| &mut config.node_uri),
     ),

@@ -14,10 +14,7 @@ mod stored_name;
 
 pub use admission::JoinTerms;
 pub use affiliations::{AffiliationRecord, affiliation_query, is_room_member};
-pub use config::{
-    HISTORY_MAX, NODE_FIELD, NODE_FIELD_LEVEL, OWN_FIELDS, PrivateMessagePolicy, RoomConfig, RoomConfigField,
-    VISIBLE_LIMIT,
-};
+pub use config::{HISTORY_MAX, OWN_FIELDS, PrivateMessagePolicy, RoomConfig, RoomConfigField, VISIBLE_LIMIT};
 pub use defaults::{apply_changes, check_room_settings, default_config, room_defaults};
 pub use listing::{RANKED, RoomListing, localpart, rank};
 pub use message::{RoomMessage, is_subject, with_stanza_id};

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use stentor_engine::{Collection, EntityKey, FormatLevel, InjectedBugs, Now};
+use stentor_engine::{Collection, EntityKey, InjectedBugs, Now};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, StanzaErrorType};
 
@@ -225,11 +225,6 @@ impl ScriptRunner {
             match effects.request.take().zip(stanza) {
                 Some(_) if self.suspended.len() >= SUSPENDED_MAX => {
                     hook_result = Err(format!("{SUSPENDED_MAX} requests of {owner} are already pending"));
-                }
-                Some((request, _)) if request.service == HOST_COUNTERS && hosts.level < FormatLevel::V4 => {
-                    hook_result =
-                        Err("host_count needs format level 4; run `stentor cluster upgrade finish`"
-                            .to_owned());
                 }
                 Some((request, stanza)) => {
                     responses.push((script.name.clone(), hook, request.service.clone(), None));

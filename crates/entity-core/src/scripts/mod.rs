@@ -25,7 +25,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use stentor_engine::FormatLevel;
 
 /// The beginning of the name of a script's queues. No webhook has a dot in its name.
 pub const QUEUE_PREFIX: &str = "script.";
@@ -206,8 +205,7 @@ impl Hosts {
         domain: &'a str,
     ) -> impl Iterator<Item = &'a Arc<Script>> {
         self.scripts.iter().filter(move |script| {
-            self.level >= FormatLevel::V3
-                && script.manifest.hooks.contains(&hook)
+            script.manifest.hooks.contains(&hook)
                 && (script.domains.is_empty() || script.domains.contains(self.host_of_source(domain)))
         })
     }

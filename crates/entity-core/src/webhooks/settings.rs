@@ -4,7 +4,7 @@ use super::WebhookEventKind;
 use crate::Hosts;
 use crate::scripts::ScriptHook;
 use std::collections::BTreeSet;
-use stentor_engine::{EntityKey, FormatLevel, InjectedBugs};
+use stentor_engine::EntityKey;
 use stentor_xmpp::BareJid;
 
 /// The number of queues per webhook. A different number would reorder the queued events, so it never changes.
@@ -58,8 +58,7 @@ impl Hosts {
         domain: &str,
     ) -> impl Iterator<Item = &Webhook> {
         self.webhooks.iter().filter(move |webhook| {
-            (self.level >= FormatLevel::V2 || self.injected_bugs.is_enabled(InjectedBugs::IGNORE_THE_LEVEL))
-                && webhook.kinds.contains(&kind)
+            webhook.kinds.contains(&kind)
                 && (webhook.domains.is_empty() || webhook.domains.contains(self.host_of_source(domain)))
         })
     }

@@ -526,12 +526,6 @@ fn latest_activity_in_prosody_is_the_logout() {
     let (all, report) = pieces(&files, "").unwrap();
     assert_eq!(pieces_by_kind(&all, "a@h", "last_logout")[0]["at"], 6_000);
     assert_eq!(report.left_out["last logouts: there is no such account"].names, ["gone@h"]);
-
-    let folder = folder_with(&files);
-    let options = ImportOptions { skips_logouts: true, ..ImportOptions::default() };
-    let (spool, report) =
-        read(vec![ImportSource::Path(folder.path().into())], &options, None, &|_| {}).unwrap();
-    assert_eq!((spool.added(), report.left_out.len()), (1, 1));
 }
 
 #[test]

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stentor_engine::FormatLevel;
 use stentor_entity_core::{DomainRecord, DomainState, keystore};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -43,14 +42,7 @@ impl JobContext {
     pub(crate) async fn run_certificate_jobs(&self) {
         let keystore = &*self.keystore;
         let domains = self.catalog_sync.applied.subscribe();
-        let level = self.administration.level().require(FormatLevel::V2, "ordering certificates");
-        if let Err(error) = level
-            && keystore.settings().config.acme.directory.is_some()
-        {
-            tracing::warn!(%error, "certificate ordering has not started yet");
-        }
         let order = async {
-            self.administration.wait_for_level(FormatLevel::V2).await;
             let changed = keystore.changed.subscribe();
             let reencrypt_at = Instant::now();
             let worker = CertificateWorker { keystore, changed, schedule: None, reencrypt_at };

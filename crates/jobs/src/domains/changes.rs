@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use stentor_engine::{CommandReply, FormatLevel, LogId};
+use stentor_engine::{CommandReply, LogId};
 use stentor_entity_core::catalog::{self, CatalogChange};
 use stentor_entity_core::{DomainRecord, DomainState, Hosts, RemovalStep, VirtualHost};
 use stentor_xmpp::prepare_domainpart;
@@ -176,10 +176,6 @@ impl CatalogSync {
         if self.is_agreed(known) {
             return Ok(());
         }
-        // A program of level 1 does not read the salt, so it could only join with the previous hosts.
-        let allowed =
-            self.administration.level().require(FormatLevel::V2, "changing them in a running cluster");
-        allowed.map_err(ControlError::conflict)?;
         let sync_states = self.sync_members().await?;
         let others: Vec<_> = sync_states
             .iter()

@@ -1,7 +1,7 @@
 //! Reads and changes groups. A group is named by an address: its id, and its host.
 
 use futures_util::future::try_join_all;
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::groups::{
     self, GROUP_RECORDS, GroupChange, GroupChangeOutcome, GroupEdit, GroupRecord, MEMBERS_MAX,
     NewGroupMember, StoredGroup, is_room_free, room_queries,
@@ -111,11 +111,6 @@ impl JobContext {
         BareJid::new(group.local(), self.hosts().muc_domain(group.domain())?).ok()
     }
 
-    /// True if the format level lets a group be more than its id: see [`GroupRecord::created`] and [`GroupRecord::entry`].
-    pub fn has_group_identities(&self) -> bool {
-        self.administration.level() >= FormatLevel::V3
-    }
-
     /// Refuses a room for a group, if its host has no rooms, or if another room has the address.
     pub async fn check_room_available(&self, group: &BareJid) -> ControlResult<()> {
         let head = self.stored_group(group).await?.head;
@@ -129,8 +124,7 @@ impl JobContext {
         group: &BareJid,
         group_record: Option<&GroupRecord>,
     ) -> ControlResult<()> {
-        let created = group_record
-            .map_or(self.has_group_identities().then_some(u64::MAX), |group_record| group_record.created);
+        let created = group_record.map_or(Some(u64::MAX), |group_record| group_record.created);
         let room = self.room_of_group(group);
         let room = room.ok_or_else(|| {
             ControlError::refused(format!("{} has no room service; set rooms = true for it", group.domain()))
@@ -174,7 +168,6 @@ impl JobContext {
         is_directory: bool,
         edit: GroupEdit,
     ) -> ControlResult<usize> {
-        self.administration.level().require(FormatLevel::new(2), "A group").map_err(ControlError::refused)?;
         self.require_served(group.domain())?;
         self.require_open(group.domain())?;
         let id = group.local().unwrap_or_default().to_owned();

@@ -1,6 +1,6 @@
 //! The accounts of a provider's users. Each change is idempotent, and is on disk when the call returns.
 
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{
     CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
     is_new_password, is_suspension, removed_name_query,
@@ -38,8 +38,6 @@ pub struct ExternalAccountState {
     pub is_external: bool,
     /// The stored record of its person.
     pub identity: ExternalIdentity,
-    /// True if the format level lets the record have the issuer, and the last change of the password.
-    pub is_level_3: bool,
     /// True if anybody has disabled it.
     pub is_disabled: bool,
     /// True if the provider has disabled it.
@@ -54,14 +52,13 @@ impl ExternalAccountState {
 
     /// True if the account has all that the provider says about who the person is.
     pub(super) fn is_linked_to(&self, identity: &ProviderIdentity) -> bool {
-        let has_issuer = !self.is_level_3 || self.identity.issuer.as_ref() == Some(&identity.issuer);
+        let has_issuer = self.identity.issuer.as_ref() == Some(&identity.issuer);
         self.is_external && (identity.id.is_none() || identity.id == self.identity.id && has_issuer)
     }
 
     /// True if the account has yet to learn of the last change of the person's password.
     pub(super) fn is_password_outdated(&self, identity: &ProviderIdentity) -> bool {
-        self.is_level_3
-            && is_new_password(password_change(identity), self.identity.password_changed.as_deref())
+        is_new_password(password_change(identity), self.identity.password_changed.as_deref())
     }
 
     fn is_up_to_date(&self, identity: &ProviderIdentity) -> bool {
@@ -92,14 +89,9 @@ impl ProviderRegistry {
         Ok(account.as_ref().map(|_| ExternalAccountState {
             is_external: external.is_some(),
             identity: external.unwrap_or_default(),
-            is_level_3: self.is_level_3(),
             is_disabled: disabled.is_some(),
             is_suspended: disabled.as_ref().is_some_and(|record| is_suspension(&record.value)),
         }))
-    }
-
-    fn is_level_3(&self) -> bool {
-        self.administration.level() >= FormatLevel::V3
     }
 
     /// True if only an operator may give this name out, or nobody.
@@ -127,7 +119,7 @@ impl ProviderRegistry {
     /// nothing changes.
     ///
     /// # Errors
-    /// The store did not respond, the account is being imported, or the format level is too low.
+    /// The store did not respond, or the account is being imported.
     pub async fn admit(&self, jid: &BareJid, identity: &ProviderIdentity) -> ControlResult<AdmissionOutcome> {
         self.admit_with(jid, identity, None, false).await
     }
@@ -135,7 +127,7 @@ impl ProviderRegistry {
     /// Admits a person as `admit` does, and replaces the id that the account has with this person's.
     ///
     /// # Errors
-    /// The store did not respond, the account is being imported, or the format level is too low.
+    /// The store did not respond, or the account is being imported.
     pub async fn relink(
         &self,
         jid: &BareJid,
@@ -172,10 +164,8 @@ impl ProviderRegistry {
             ));
         }
         let is_confirmed = expiry_cutoff.is_some();
-        let expiry_cutoff = if self.administration.level() >= FormatLevel::V4 { expiry_cutoff } else { None };
-        let password_changed =
-            if self.is_level_3() { password_change(identity).map(str::to_owned) } else { None };
-        let issuer = || (identity.id.is_some() && self.is_level_3()).then(|| identity.issuer.clone());
+        let password_changed = password_change(identity).map(str::to_owned);
+        let issuer = || identity.id.is_some().then(|| identity.issuer.clone());
         match self.external_state(jid).await? {
             Some(state) if !is_confirmed && !relinks && state.is_up_to_date(identity) => {
                 return Ok(AdmissionOutcome::Admitted);
@@ -253,7 +243,7 @@ impl ProviderRegistry {
     /// or if it is disabled. Only the log gets the reason.
     ///
     /// # Errors
-    /// The store did not respond, or the format level is too low.
+    /// The store did not respond.
     pub async fn suspend(&self, jid: &BareJid, reason: &str) -> ControlResult<()> {
         if self.external_state(jid).await?.is_none_or(|state| state.is_disabled) {
             return Ok(());
@@ -281,20 +271,11 @@ impl ProviderRegistry {
         }
     }
 
-    /// Refuses to store anything for a provider while an older program may read it.
-    pub fn require_format_level(&self) -> ControlResult<()> {
-        self.administration
-            .level()
-            .require(FormatLevel::V2, "a login provider")
-            .map_err(ControlError::not_configured)
-    }
-
     async fn send_command(
         &self,
         jid: &BareJid,
         element: impl InternalElement,
     ) -> ControlResult<Option<CommandReply>> {
-        self.require_format_level()?;
         let mut request = Stanza::iq(IqType::Set, "provider");
         request.push(&element.to_element());
         Ok(self.administration.request(EntityKey::User(jid.clone()), EntityCommand::Request(request)).await)
@@ -323,13 +304,8 @@ mod tests {
     fn zero_is_a_password_reset_only_in_a_directory() {
         let mut identity = ExternalIdentity::default();
         identity.password_changed = Some("134432757000000000".to_owned());
-        let account = ExternalAccountState {
-            is_external: true,
-            identity,
-            is_level_3: true,
-            is_disabled: false,
-            is_suspended: false,
-        };
+        let account =
+            ExternalAccountState { is_external: true, identity, is_disabled: false, is_suspended: false };
         for (issuer, expected) in [("ldap", true), ("http", false)] {
             let person = ProviderIdentity {
                 issuer: issuer.to_owned(),

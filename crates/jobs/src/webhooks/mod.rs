@@ -17,7 +17,6 @@ mod worker;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use stentor_engine::FormatLevel;
 use stentor_entity_core::webhooks::QUEUE_COUNT;
 use stentor_runtime::RuntimeHandle;
 use tokio::sync::watch;
@@ -73,12 +72,6 @@ impl JobContext {
         let mut workers: BTreeMap<String, JoinSet<()>> = BTreeMap::new();
         loop {
             let names: Vec<String> = endpoints.borrow_and_update().queues();
-            let level = self.administration.level().require(FormatLevel::V2, "sending webhooks");
-            if !names.is_empty()
-                && let Err(error) = level
-            {
-                tracing::warn!(%error, "webhook delivery has not started yet");
-            }
             workers.retain(|name, _| names.contains(name));
             self.webhooks.metrics.retain(&names);
             for name in names {

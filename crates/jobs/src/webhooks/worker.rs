@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stentor_engine::{CommandReply, EntityKey, FormatLevel};
+use stentor_engine::{CommandReply, EntityKey};
 use stentor_entity_core::scripts::QUEUE_PREFIX;
 use stentor_entity_core::webhooks::backlog::{QueueHead, WebhookBatch, WebhookQueueRequest};
 use stentor_entity_core::webhooks::queue_key;
@@ -60,7 +60,6 @@ impl WebhookWorker {
             counted_drops: 0,
             backoff,
         };
-        context.administration.wait_for_level(FormatLevel::V2).await;
         context.run_job(&job, Some(&address), worker).await;
     }
 

@@ -117,8 +117,7 @@ impl ChaosRun<'_> {
             );
             return Ok((self.run_traffic(servers, None, None).await?, Vec::new()));
         }
-        // The version before an upgrade may not support webhooks, and its format level has none.
-        let has_webhook = self.options.traffic().contains(&TrafficKind::Webhooks) && self.upgrade.is_none();
+        let has_webhook = self.options.traffic().contains(&TrafficKind::Webhooks);
         let receiver = if has_webhook { Some(ChaosWebhookReceiver::new().await?) } else { None };
         let spec = self.testbed_spec(receiver.as_ref())?;
         eprintln!("Seed {}. Starting the servers.", self.seed);
@@ -171,12 +170,10 @@ impl ChaosRun<'_> {
             } else {
                 None
             },
-            // The format level before an upgrade has no subscribers.
             kinds: self
                 .options
                 .traffic()
                 .into_iter()
-                .filter(|kind| *kind != TrafficKind::Subscribers || self.upgrade.is_none())
                 // Deleting the node would leave a thousand notifications in the user's own cluster.
                 .filter(|kind| *kind != TrafficKind::Relays || testbed.is_some())
                 .collect(),

@@ -73,7 +73,7 @@ impl ServiceNode {
             && !is_guest(who)
             && let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&who.to_jid())
         {
-            let notice = GrantNotice::new(self.hosts.level, granted_at).to_message(self.key.jid(), who);
+            let notice = GrantNotice { at: Some(granted_at) }.to_message(self.key.jid(), who);
             self.delivery.post(now, account, notice, effects);
         }
     }

@@ -8,7 +8,7 @@ use super::read::NodeQuery;
 use super::responses::NodeResponse;
 use super::subscribers::with_gap_notice;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, LogId, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, LogId, Now};
 use stentor_entity_core::node_model::item::ItemRecord;
 use stentor_entity_core::node_model::{address, event};
 use stentor_entity_core::protocol::InternalElement;
@@ -129,7 +129,7 @@ impl ServiceNode {
         let mut stanza = self.notification(now, &event);
         xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
         // A relay confirms the notifications that it keeps in its backlog, so only it knows whether any still wait.
-        let may_have_backlog = self.node.config.is_durable() && self.hosts.level >= FormatLevel::V4;
+        let may_have_backlog = self.node.config.is_durable();
         for to in subscribers {
             if !self.is_subscribed(&to.to_bare()) {
                 continue;

@@ -14,9 +14,9 @@ use super::subscribers::{NodeSubscription, SubscriptionTable, with_gap_notice};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FormatLevel,
-    ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, QueryResult,
-    StoreQuery, StoreWrite,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardId, ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, QueryResult, StoreQuery,
+    StoreWrite,
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::{ReliableDelivery, SEEN};
@@ -201,7 +201,7 @@ impl NodeRelay {
         let changes =
             RelaySubscriberUpdates::from_stanza(&stanza.stanza).into_iter().flat_map(|changes| changes.all);
         for change in changes {
-            if change.is_revocation(self.hosts.level) {
+            if change.is_revocation() {
                 self.revoke(&change.jid, effects);
             } else if change.is_unsubscription() {
                 self.backlog.record_activity(now, &account_of(&change.jid));
@@ -320,7 +320,7 @@ impl NodeRelay {
                 self.subscribers.clear(effects);
             }
             for change in all {
-                if change.is_revocation(self.hosts.level) {
+                if change.is_revocation() {
                     self.revoke(&change.jid, effects);
                 } else if change.has_ended {
                     self.subscribers.remove(&change.jid, effects);
@@ -382,9 +382,7 @@ impl NodeRelay {
     /// Lets the round continue without this subscriber. Returns false if there is no room in the backlog.
     fn skip_unresponsive(&mut self, to: &Jid, effects: &mut Effects) -> bool {
         let Some(round) = &mut self.round else { return false };
-        if self.hosts.level < FormatLevel::V4
-            || round.lagging.len().max(self.backlog.accounts().count()) >= ACCOUNTS_MAX
-        {
+        if round.lagging.len().max(self.backlog.accounts().count()) >= ACCOUNTS_MAX {
             effects.limit_reached(format!(
                 "Relayed notifications for {to} are queued, because the account does not respond."
             ));

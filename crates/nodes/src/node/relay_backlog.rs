@@ -1,5 +1,5 @@
 //! The durable notifications that a [relay](super::relay) stores for accounts that do not respond, so that its other
-//! subscribers need not wait for them. It exists from format level 4 on.
+//! subscribers need not wait for them.
 //!
 //! A notification is a log entry with the id that the node gave it. Each subscriber who lacks it has a record.
 

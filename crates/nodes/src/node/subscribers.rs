@@ -4,7 +4,7 @@
 use super::SUBSCRIBERS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityKey, FormatLevel, StoredRecord};
+use stentor_engine::{Effects, EntityKey, StoredRecord};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::node_model::{PubSubError, address};
 use stentor_entity_core::protocol::InternalElement;
@@ -174,7 +174,7 @@ impl SubscriptionTable {
 
     /// Notes that an owner subscribes this address. An account of this server decides whether the owner may reach it.
     pub(super) fn record_giver(&mut self, hosts: &Hosts, jid: &Jid, giver: &Jid) {
-        if hosts.level >= FormatLevel::V4 && matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
+        if matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
             self.givers.insert(jid.clone(), giver.clone());
         }
     }
@@ -265,7 +265,7 @@ impl SubscriptionTable {
             return Some(leaving.relay);
         }
         let relay_max = hosts.relay_subscriptions_max;
-        let is_due = self.can_have_relays && self.direct.len() >= relay_max && hosts.level >= FormatLevel::V3;
+        let is_due = self.can_have_relays && self.direct.len() >= relay_max;
         if !is_due || !matches!(hosts.entity_of(jid), Some(EntityKey::User(_))) {
             return None;
         }

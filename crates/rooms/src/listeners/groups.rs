@@ -4,7 +4,6 @@
 use crate::room::{RoomFact, RoomListener, RoomView};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::groups::{self, ROOM_RECORD, RoomClaim};
 use stentor_entity_core::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
 use stentor_entity_core::protocol::{InternalElement, json};
@@ -74,7 +73,6 @@ impl RoomView<'_, GroupRoomListener> {
     /// Asks the group for all its members, if the room became the group's below format level 4.
     fn request_member_list(&mut self) {
         let is_due = self.claim.as_ref().is_some_and(|claim| !claim.lists_members)
-            && self.hosts().level >= FormatLevel::V4
             && !self.hosts().is_closed(self.jid().domain());
         if !is_due {
             return;
@@ -93,7 +91,7 @@ impl RoomView<'_, GroupRoomListener> {
         };
         let local = user.and_then(BareJid::local).map(str::to_owned);
         let is_outside_host = user.is_some_and(|user| local.is_none() || user.domain() != host.domain());
-        if is_outside_host || self.hosts().level < FormatLevel::V3 || self.hosts().is_closed(host.domain()) {
+        if is_outside_host || self.hosts().is_closed(host.domain()) {
             return;
         }
         let id = self.jid().local().unwrap_or_default().to_owned();
@@ -162,8 +160,7 @@ impl RoomView<'_, GroupRoomListener> {
         let host = update.host.clone();
         let name = update.name.clone();
         let version = update.version;
-        let lists_members = self.hosts().level >= FormatLevel::V4;
-        self.claim = Some(RoomClaim { v: 1, host, name, since: version, version, lists_members });
+        self.claim = Some(RoomClaim { v: 1, host, name, since: version, version, lists_members: true });
     }
 
     /// Stores whether an account is in the group.

@@ -4,7 +4,7 @@
 
 use crate::room::{RoomFact, RoomListener, RoomView};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::{
     MentionWithdrawal, MentionedAccounts, PendingMention, add_author,
@@ -39,9 +39,6 @@ impl RoomListener for MentionListener {
 
     /// Records who is notified. When the message is retracted, they may have left the room or changed their nicknames.
     fn annotation(room: &RoomView<'_, Self>, message: &Stanza) -> Option<Element> {
-        if room.hosts().level < FormatLevel::V4 {
-            return None;
-        }
         let mut accounts = room.people_to_notify(message);
         accounts.retain(|user| room.is_local(user));
         if accounts.is_empty() {
@@ -146,9 +143,6 @@ impl RoomView<'_, MentionListener> {
 
     /// Notes the accounts that may have a notification about a message that is gone.
     fn record_retraction(&mut self, id: LogId, message: &Stanza) {
-        if self.hosts().level < FormatLevel::V4 {
-            return;
-        }
         // A message from before format level 4 has no annotation.
         let people = match MentionedAccounts::from_stanza(message) {
             Some(MentionedAccounts { accounts }) => accounts.into_iter().collect(),

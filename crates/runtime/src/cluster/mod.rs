@@ -104,7 +104,7 @@ impl ClusterJoiner {
             weight: config.weight,
             wire_versions: config.wire,
             settings_digest: config.settings,
-            levels: FormatLevel::READABLE,
+            levels: FormatLevel::SUPPORTED,
         };
         let thread = ClusterThread {
             info,

@@ -1,6 +1,7 @@
 //! The rows that entities have in the store.
 
 use super::key;
+use serde_json::Value;
 use stentor_engine::{
     Collection, EntityKey, Epoch, LogId, Precondition, QueryResult, StoreQuery, StoreWrite, WriteBatch,
     WriteSet,
@@ -20,6 +21,36 @@ impl super::Scenario {
                 expect: Precondition::Any,
             }],
         );
+    }
+
+    /// Turns the records of a collection into those of an earlier version. `change` returns false to delete a record.
+    pub fn rewrites_records(
+        &mut self,
+        owner: &EntityKey,
+        collection: &'static str,
+        change: impl Fn(&mut String, &mut Value) -> bool,
+    ) {
+        let collection = Collection(collection);
+        let query = StoreQuery::Records { collection, after: None, limit: 10_000 };
+        let QueryResult::Records(records) = self.memory.query(owner, &query) else {
+            panic!("the records cannot be read")
+        };
+        let mut writes = Vec::new();
+        for record in records {
+            let Ok(mut value) = serde_json::from_slice(&record.value) else { continue };
+            let mut key = record.key.to_string();
+            let is_kept = change(&mut key, &mut value);
+            writes.push(StoreWrite::Delete { collection, key: record.key });
+            if is_kept {
+                writes.push(StoreWrite::Put {
+                    collection,
+                    key: key.into(),
+                    value: value.to_string().into(),
+                    expect: Precondition::Any,
+                });
+            }
+        }
+        self.writes_of(owner.clone(), writes);
     }
 
     /// Makes an entity unable to load, by a record of a newer version in this collection, or able again.

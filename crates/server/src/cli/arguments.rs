@@ -240,6 +240,11 @@ pub enum StoreCommand {
     /// The server may be running. The command fails if it finds damage, or if the store's folder `damaged`
     /// lists earlier damage.
     Check,
+    /// Raise the store of a stopped cluster to the format level that this version needs
+    ///
+    /// Use it after an upgrade from 0.1.0 or earlier, once all cluster members are stopped. Those versions cannot run
+    /// afterwards. A single server does this by itself when it starts.
+    Upgrade,
 }
 
 /// `stentor cluster`

@@ -14,6 +14,7 @@ mod script;
 mod setup;
 mod source;
 mod store;
+mod store_upgrade;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -90,6 +91,7 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
         LocalCommand::Backup { path } => backup::run(&source, &path, output),
         LocalCommand::Restore { path } => restore::run(&source.read()?.config, &path, output),
         LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),
+        LocalCommand::Store(StoreCommand::Upgrade) => store_upgrade::run(&source.read()?.config, output),
         LocalCommand::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
         LocalCommand::Import(import) => {
             transfer::import(&import, &mut CliSession::new(source.socket(output)?, *output))

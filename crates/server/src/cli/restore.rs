@@ -260,7 +260,7 @@ fn open_shared(config: &Config) -> Result<Box<dyn SharedDatabase>, CliError> {
     settings.open().map_err(|error| unavailable(&error))
 }
 
-fn unavailable(error: &dyn Display) -> CliError {
+pub(super) fn unavailable(error: &dyn Display) -> CliError {
     CliError::new(ControlErrorKind::Unavailable, format!("store: {error}"))
 }
 

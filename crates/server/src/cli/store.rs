@@ -38,7 +38,7 @@ pub(super) fn store_access(source: &ConfigSource, output: &CliOutput) -> Result<
 }
 
 /// True if the store exists. If an embedded store does not exist, opening it would create it.
-fn has_store(config: &Config) -> bool {
+pub(super) fn has_store(config: &Config) -> bool {
     config.store.embedded().is_none() || config.store.path.exists()
 }
 

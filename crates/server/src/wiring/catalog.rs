@@ -1,4 +1,4 @@
-//! The format level and the stored domains at the start. The runtime needs them before it loads an entity.
+//! The stored domains at the start. The runtime needs them before it loads an entity.
 
 use stentor_admin::{ControlErrorKind, OperationResult};
 use stentor_config::{Config, settings_digest};
@@ -10,24 +10,8 @@ use stentor_store::Store;
 use stentor_upload::UploadSigningKey;
 use tokio::time::sleep;
 
-use super::cluster::run_blocking;
 use super::error::ServeError;
 use super::settings;
-
-/// Reads the level. Call this after the server has joined: the level may have risen since the store was opened, but
-/// cannot rise beyond a member.
-pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError> {
-    let format = store.format();
-    let level = run_blocking(move || format.level()).await?.map_err(ServeError::Lane)?;
-    if level < FormatLevel::NEWEST {
-        tracing::info!(
-            format_level = level.number(),
-            "the upgrade is not finished; run `stentor cluster upgrade finish` to enable the new \
-                 features"
-        );
-    }
-    FormatLevel::READABLE.contains(level).then_some(level).ok_or(ServeError::Level(level))
-}
 
 /// Reads the catalog. This waits as long as the store does not respond.
 pub(crate) async fn read_catalog(store: &Store) -> Result<CatalogChanges, ServeError> {

@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 
 use super::database::{DatabaseConnector, database_settings};
 use super::error::{ServeError, UnusableFileError, unusable_file};
+use super::level;
 use super::ports::listen_hint;
 use super::secret::{proposed_secret, secret};
 use super::settings::{self, identity};
@@ -50,7 +51,7 @@ impl StartupState {
 /// dead member with this name has a lease.
 pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, ServeError> {
     if let Some(embedded) = config.store.embedded() {
-        let store = run_blocking(move || Store::open(&embedded)).await??;
+        let store = run_blocking(move || level::raise_if_old(Store::open(&embedded)?)).await??;
         return Ok(StartupState::new(store, secret(&config.data)?, None));
     }
     let settings = database_settings(config)?;
@@ -59,6 +60,9 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
     let name = config.cluster.as_ref().map(|member| member.name.clone());
     let opened = run_blocking(move || {
+        if name.is_some() {
+            level::refuse_if_old(&*settings)?;
+        }
         let database = settings.open()?;
         database.check_complete()?;
         claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
@@ -70,7 +74,7 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
         let store =
-            run_blocking(move || Ok::<_, ServeError>(Store::from_backend(database.standalone_backend()?)?))
+            run_blocking(move || level::raise_if_old(Store::from_backend(database.standalone_backend()?)?))
                 .await??;
         return Ok(StartupState::new(store, secret, None));
     };

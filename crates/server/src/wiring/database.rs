@@ -1,6 +1,7 @@
 //! The databases that servers can share, behind one interface.
 
 use stentor_config::{Config, StoreEngine};
+use stentor_engine::FormatLevel;
 use stentor_store::{ClusterRegister, SharedStore, StoreBackend, StoreSecret};
 
 use super::error::UnusableFileError;
@@ -12,6 +13,9 @@ pub(crate) type BoxedDatabaseError = Box<dyn std::error::Error + Send + Sync>;
 pub(crate) trait DatabaseConnector: Send {
     /// Connects, and creates or migrates what the store needs.
     fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError>;
+
+    /// The format level of the store, if the database has one. Nothing is changed.
+    fn stored_level(&self) -> Result<Option<FormatLevel>, BoxedDatabaseError>;
 
     /// Each way in which the database could lose acknowledged writes. Nothing is changed.
     fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError>;

@@ -41,9 +41,20 @@ pub(crate) enum ServeError {
     #[error(
         "store: it has format level {}, but this program supports {}: use a later version of this \
              program",
-        .0, FormatLevel::READABLE
+        .0, FormatLevel::SUPPORTED
     )]
     Level(FormatLevel),
+    /// The cluster's store has a level at which this program does not run.
+    #[error(
+        "cluster: its store has format level {0}, but this version needs level {needed}. Nothing was changed. To \
+         upgrade without downtime, install version 0.2.0 on one server after another, run `stentor cluster upgrade \
+         finish`, and then install this version. Otherwise stop all cluster members, and run `stentor store upgrade`",
+        needed = FormatLevel::PREVIOUS
+    )]
+    OldCluster(FormatLevel),
+    /// An old store cannot be raised.
+    #[error("store: its format level could not be raised: {0}. Start the server again")]
+    Raise(#[from] stentor_store::FormatLevelError),
     /// A part of the start failed on its own thread.
     #[error("the server could not start: {0}. Check the log for the cause, and start the server again")]
     TaskFailed(String),
@@ -121,7 +132,9 @@ impl ServeError {
             Self::Data { source, .. }
             | Self::Listen { source, .. }
             | Self::Control(ControlBindError::Io { source, .. }) => ControlErrorKind::from_io_error(source),
-            Self::Store(_) | Self::Database(_) | Self::Lane(_) => ControlErrorKind::Unavailable,
+            Self::Store(_) | Self::Database(_) | Self::Lane(_) | Self::Raise(_) => {
+                ControlErrorKind::Unavailable
+            }
             Self::Join(_)
             | Self::SettingMismatch(..)
             | Self::Domains(_)
@@ -130,6 +143,7 @@ impl ServeError {
             | Self::Keystore(_)
             | Self::Provider(_)
             | Self::Level(_)
+            | Self::OldCluster(_)
             | Self::MemberRemoved(_)
             | Self::RestartRequired(_)
             | Self::UnusableFile(_)

@@ -13,6 +13,7 @@ mod health;
 mod http;
 mod invitation_page;
 mod keys;
+mod level;
 mod memory;
 mod metrics;
 #[cfg(feature = "mongodb")]
@@ -32,7 +33,7 @@ mod webhooks;
 
 pub(crate) use acme::{bind_challenge_ports, serve_challenges};
 pub(crate) use admin::{SETTING as ADMIN_SETTING, accept_admin};
-pub(crate) use catalog::{hosts_with, read_catalog, read_level};
+pub(crate) use catalog::{hosts_with, read_catalog};
 pub(crate) use certificates::{check_certificates, warn_of_certificates};
 pub(crate) use cluster::{
     StartupState, drain_member, leave_cluster, reexec, reload_member_keys, startup_state,
@@ -43,11 +44,11 @@ pub(crate) use error::ServeError;
 pub(crate) use federation::{federation_settings, peer_tls, start_federation};
 pub(crate) use http::{OpsHttpServer, ReadyState};
 pub(crate) use keys::{load_certificates, read_keystore};
+pub(crate) use level::read_level;
 pub(crate) use ports::{
     BoundPort, PROXY_SETTING, accept_transfers, bind_component_ports, bind_http, bind_peer_ports, bind_ports,
 };
 pub(crate) use postgres::database;
-pub(crate) use scripts::warn_of_level;
 pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use served::LiveDomainTable;
 pub(crate) use settings::{address_limits, call_servers, derive, hosts, session_limits, stream_settings};

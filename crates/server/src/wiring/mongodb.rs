@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use stentor_config::{Config, MONGODB_STANZA_BYTES_MAX, StoreTls};
+use stentor_engine::FormatLevel;
 use stentor_mongodb::{MongoConfig, MongoStore};
 use stentor_store::{ClusterRegister, StoreBackend, StoreSecret};
 
@@ -33,6 +34,10 @@ pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseConnector>, Un
 impl DatabaseConnector for MongoConfig {
     fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError> {
         Ok(Box::new(MongoStore::open(self)?))
+    }
+
+    fn stored_level(&self) -> Result<Option<FormatLevel>, BoxedDatabaseError> {
+        Ok(MongoStore::stored_level(self)?)
     }
 
     fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError> {

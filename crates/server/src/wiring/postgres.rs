@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use stentor_config::{Config, StoreTls};
+use stentor_engine::FormatLevel;
 use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, PostgresConfig, PostgresStore};
 use stentor_store::{ClusterRegister, StoreBackend, StoreSecret};
 
@@ -35,6 +36,10 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, UnusableFileEr
 impl DatabaseConnector for PostgresConfig {
     fn open(&self) -> Result<Box<dyn SharedDatabase>, BoxedDatabaseError> {
         Ok(Box::new(PostgresStore::open(self)?))
+    }
+
+    fn stored_level(&self) -> Result<Option<FormatLevel>, BoxedDatabaseError> {
+        Ok(PostgresStore::stored_level(self)?)
     }
 
     fn risks(&self) -> Result<Vec<String>, BoxedDatabaseError> {

@@ -2,7 +2,6 @@
 
 use stentor_admin::operations::scripts::ScriptEntry;
 use stentor_config::Config;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::Hosts;
 use stentor_entity_core::scripts::QUEUE_PREFIX;
 use stentor_entity_core::webhooks::Webhook;
@@ -19,15 +18,6 @@ pub(super) fn queues(config: &Config) -> impl Iterator<Item = Webhook> {
         has_text: true,
         backlog_bytes_max: SCRIPT_BACKLOG_BYTES_MAX,
     })
-}
-
-/// Warns if the configured scripts do not run yet because the format level is too low.
-pub(crate) fn warn_of_level(hosts: &Hosts) {
-    if !hosts.scripts.is_empty()
-        && let Err(error) = hosts.level.require(FormatLevel::V3, "running scripts")
-    {
-        tracing::warn!(%error, "no script runs yet; scripts start after `stentor cluster upgrade finish`");
-    }
 }
 
 /// The metrics of this member's scripts. Without a script, there are none.

@@ -84,10 +84,6 @@ impl UploadQuotaSource for LiveDomainTable {
         upload_quota(&self.hosts(), domain)
     }
 
-    fn keeps_file_names(&self) -> bool {
-        self.hosts().level >= stentor_engine::FormatLevel::V4
-    }
-
     fn domains(&self) -> Vec<String> {
         let hosts = self.hosts();
         let of_host = |served: ServedDomain<'_>| {

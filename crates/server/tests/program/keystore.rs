@@ -284,17 +284,3 @@ fn ca_rate_limit_survives_a_restart() {
     assert_eq!(values(server.http.unwrap())["stentor_certificate_orders_failing"], 1.0);
     stop(server);
 }
-
-#[test]
-fn nothing_is_stored_at_the_old_format_level() {
-    let old = concat!(env!("CARGO_MANIFEST_DIR"), "/../store/tests/golden/f09b3d7/backup.jsonl");
-    let server = start().kill_and_restore(old.as_ref());
-    let (server, _authority) = with_ca(server);
-    change_file(&server, |text| text + "[[host]]\ndomain = 'a.example'\nacme = true\n");
-    let server = server.kill_and_restart();
-    wait_for("a warning", || server.log().concat().contains("certificate ordering has not started yet"));
-    assert_fails(&server, "certificate add example.org example.org.crt example.org.key", "format level 2");
-    assert_succeeds(&server, "backup backup");
-    assert!(!fs::read_to_string(server.folder().join("backup")).unwrap().contains("keystore"));
-    stop(server);
-}

@@ -1,4 +1,4 @@
-//! A single server on a store of an earlier format level, before and after `stentor cluster upgrade finish`.
+//! A single server on a store of an earlier format level: its first start, and `stentor cluster upgrade finish`.
 
 use std::fs;
 
@@ -11,7 +11,8 @@ use stentor_testkit::metrics::values;
 
 use crate::released::{golden, on_data_of};
 
-const NEWEST: u8 = 4;
+const PREVIOUS: u8 = 4;
+const NEWEST: u8 = 5;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
@@ -34,54 +35,62 @@ fn has_level(server: &CheckedServer, level: u8) -> String {
     backup
 }
 
+fn raises_in_log(server: &CheckedServer) -> usize {
+    server.log().iter().filter(|line| line.contains("raised the store's format level")).count()
+}
+
 #[test]
-fn existing_store_waits_for_finish() {
+fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     let server = CheckedServer::start(&[]);
     has_level(&server, NEWEST);
     let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
+    assert_eq!(raises_in_log(&server), 1);
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
-
-    let refused = server.command(&ADD_DOMAIN);
-    let stderr = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        refused.status.code() == Some(1) && stderr.contains("`stentor cluster upgrade finish`"),
-        "{stderr}"
-    );
+    // Nothing of the levels 2 to 4 waits for `finish`.
     server.ensure_account("new@example.org");
-    assert!(server.command(&["reload"]).status.success());
-    let before = has_level(&server, 1);
-    assert!(!before.contains("stentor.invalid"), "the server's own entities have no rows");
+    for command in [&ADD_DOMAIN[..], &["chat", "list", "new@example.org"], &["user", "search", "new"]] {
+        server.run_json(command);
+    }
+    let before = has_level(&server, PREVIOUS);
 
     let mut client = TestClient::online(&server, address("upgrade"), "new@example.org/a");
     for _ in 0..2 {
         assert_eq!(server.run_json(&FINISH)["level"], NEWEST);
     }
     client.sync();
-    assert!(server.command(&ADD_DOMAIN).status.success());
     let server = server.kill_and_restart();
     has_level(&server, NEWEST);
 
     let backup = server.folder().join("before");
     fs::write(&backup, before).unwrap();
     let mut server = server.kill_and_restore(&backup);
-    has_level(&server, 1);
+    has_level(&server, PREVIOUS);
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));
 }
 
 #[test]
-fn released_levels_keep_their_features_until_finish() {
-    for (release, level) in [("f7c30a5", 2), ("06ba523", 3)] {
-        let (server, _receiver) = on_data_of(release);
-        assert!(server.command(&ADD_DOMAIN).status.success());
-        let server = server.kill_and_restart();
-        has_level(&server, level);
-        assert_eq!(server.run_json(&FINISH)["level"], NEWEST);
-        let server = server.kill_and_restart();
-        has_level(&server, NEWEST);
-        // Depending on what the kill has interrupted, the start can load the stored rooms and the further domains.
-        for name in ["gate", "hall", "team", "yard", "closed.example", "s.example", "shop.example"] {
-            server.allow_loaded(name);
-        }
-    }
+fn interrupted_raise_is_repeated() {
+    let (mut server, _receiver) = on_data_of("06ba523");
+    server.signal(Signal::TERM);
+    assert_eq!(server.wait_for_exit(), Some(0));
+    // The state of a crash before the new marker has replaced the old one.
+    let store = server.folder().join("data/store");
+    fs::write(store.join("store.json"), r#"{"format":6,"engine":"fjall"}"#).unwrap();
+    fs::write(store.join("store.json.new"), r#"{"form"#).unwrap();
+    let backup = server.command(&["backup", "-"]).stdout;
+    assert!(
+        backup.starts_with(br#"{"stentor_export":4}"#),
+        "a backup without a server leaves the level as it is"
+    );
+
+    let mut server = server.restart();
+    has_level(&server, PREVIOUS);
+    assert!(server.run_json(&["chat", "list", "lea@example.org"]).to_string().contains("count me"));
+    server.signal(Signal::TERM);
+    assert_eq!(server.wait_for_exit(), Some(0));
+    assert_eq!(
+        server.run_json(&["store", "upgrade"]),
+        json!({ "level": PREVIOUS, "previous_level": PREVIOUS })
+    );
 }

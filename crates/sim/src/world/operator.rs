@@ -15,12 +15,12 @@ impl Simulation {
             return;
         }
         sim.drain_queues(process_id);
+        if !sim.is_ending && sim.random.chance(500) {
+            sim.change_group(process_id);
+        }
         if sim.level() < FormatLevel::NEWEST {
             self.upgrade(process_id);
             return;
-        }
-        if !sim.is_ending && sim.random.chance(500) {
-            sim.change_group(process_id);
         }
         if let Some(upgrade) = &mut sim.upgrade {
             let mut members = self.processes.iter().flatten().filter_map(SimProcess::member);

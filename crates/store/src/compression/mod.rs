@@ -20,10 +20,7 @@ pub use fuzz::fuzz_entry;
 
 use crate::row::{OwnedRow, StoredRow};
 use bytes::Bytes;
-use stentor_engine::{EntityKey, FormatLevel, LogAppend, LogId, QueryResult, StoreWrite, WriteSet};
-
-/// The first format level with compressed entries.
-pub(crate) const LEVEL: FormatLevel = FormatLevel::V4;
+use stentor_engine::{EntityKey, LogAppend, LogId, QueryResult, StoreWrite, WriteSet};
 
 /// Compresses the entries that a set appends or replaces. Those that are compressed already stay as they are.
 pub(crate) fn compress_set(set: &mut WriteSet) {

@@ -35,7 +35,6 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use stentor_engine::FormatLevel;
 use writeback::TableWriteback;
 
 /// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
@@ -167,19 +166,16 @@ impl OpenDatabase {
             }
             opened => opened,
         };
-        let opened = Self::from_database(database?, directory.format().level()?)?;
+        let opened = Self::from_database(database?)?;
         // fjall does not sync the name of a new keyspace.
         stentor_files::sync_tree(&files)?;
         Ok(opened)
     }
 
-    /// fjall keeps the options with which a keyspace was created. Programs before format level 3 cannot read LZ4.
-    fn from_database(database: Database, level: FormatLevel) -> Result<Self, StoreError> {
-        let compression = match level >= FormatLevel::V3 {
-            // New tables are merged again soon, so they stay as they are.
-            true => CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]),
-            false => CompressionPolicy::disabled(),
-        };
+    /// fjall keeps the options with which a keyspace was created.
+    fn from_database(database: Database) -> Result<Self, StoreError> {
+        // New tables are merged again soon, so they stay as they are.
+        let compression = CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]);
         // Without partitions, a table's filter and its index are one block each, of half a megabyte or more. The cache
         // has four shards per core, and keeps no block above 80 % of a shard. Each lookup would then read both again.
         // Flushed tables need partitions too: fjall may move them to a level where it does not keep them in memory.

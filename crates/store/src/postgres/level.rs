@@ -54,7 +54,6 @@ async fn set_level(
     let found = migrate::lock_version(&transaction).await?;
     let wanted = migrate::version_of(level);
     migrate::apply(&transaction, found, wanted).await?;
-    migrate::revert(&transaction, found, wanted).await?;
     transaction.execute("UPDATE schema_version SET version = $1", &[&wanted]).await?;
     if !rows.is_empty() {
         transaction.execute("UPDATE cluster SET version = version + 1", &[]).await?;

@@ -10,7 +10,7 @@ use tokio_postgres::{Error, Transaction};
 /// Each entry migrates the tables from the version before. Versions are counted from 1.
 ///
 /// From version 8 on, an entry runs while members work, so it must be quick. It only adds, and may be repeated: a restore
-/// gives new tables the version of its backup. [`revert`] puts back the one index that an entry removes.
+/// gives new tables the version of its backup.
 const MIGRATIONS: &[&str] = &[
     include_str!("sql/0001.sql"),
     include_str!("sql/0002.sql"),
@@ -22,6 +22,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0008.sql"),
     include_str!("sql/0009.sql"),
     include_str!("sql/0010.sql"),
+    include_str!("sql/0011.sql"),
 ];
 
 /// The versions of the format levels.
@@ -114,6 +115,16 @@ pub(super) async fn version(connection: &mut PostgresConnection) -> Result<i32, 
     connection.client.query_one("SELECT version FROM schema_version", &[]).await?.try_get(0)
 }
 
+/// The level of the tables. `None` if they are not created yet.
+pub(super) async fn stored_level(connection: &mut PostgresConnection) -> Result<Option<FormatLevel>, Error> {
+    let exists = "SELECT to_regclass('schema_version') IS NOT NULL";
+    if !connection.client.query_one(exists, &[]).await?.try_get::<_, bool>(0)? {
+        return Ok(None);
+    }
+    let found = version(connection).await?;
+    Ok((found > 0).then(|| VERSIONS.level(found.unsigned_abs())))
+}
+
 pub(super) async fn lock_version(transaction: &Transaction<'_>) -> Result<i32, Error> {
     transaction.query_one("SELECT version FROM schema_version FOR UPDATE", &[]).await?.try_get(0)
 }
@@ -124,17 +135,6 @@ pub(super) async fn apply(transaction: &Transaction<'_>, found: i32, wanted: i32
         transaction.batch_execute(sql).await?;
         transaction.execute("UPDATE schema_version SET version = $1", &[&version]).await?;
         tracing::info!(version, "migrated the database's tables to a new version");
-    }
-    Ok(())
-}
-
-/// Prepares empty tables for the earlier version `wanted`. Its programs know only the index `log_by_contact`.
-pub(super) async fn revert(transaction: &Transaction<'_>, found: i32, wanted: i32) -> Result<(), Error> {
-    let with_chat_index = version_of(FormatLevel::V4);
-    if wanted < with_chat_index && found >= with_chat_index {
-        let sql = "DROP INDEX IF EXISTS log_by_chat; \
-                   CREATE INDEX IF NOT EXISTS log_by_contact ON log (owner, contact, id) WHERE contact IS NOT NULL";
-        transaction.batch_execute(sql).await?;
     }
     Ok(())
 }

@@ -54,7 +54,7 @@ use lane::PostgresLane;
 use session::{ConnectionPurpose, DatabaseError, PostgresConnection, PostgresSession, run_blocking};
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{MemberId, RegistryRequest, RegistryResponse};
+use stentor_engine::{FormatLevel, MemberId, RegistryRequest, RegistryResponse};
 use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
 
@@ -75,6 +75,17 @@ impl PostgresStore {
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
         run_blocking(|| migrate::run(&mut session, &context))?;
         Ok(Self { target: context, register: Some(session) })
+    }
+
+    /// The format level of the tables, or `None` if there are none. Unlike [`Self::open`], this changes nothing.
+    ///
+    /// # Errors
+    /// The URL or the CA file is invalid, or the database failed.
+    pub fn stored_level(config: &PostgresConfig) -> Result<Option<FormatLevel>, PostgresOpenError> {
+        let target = Arc::new(PostgresContext::from_config(config)?);
+        let mut session = PostgresSession::new(Arc::clone(&target), ConnectionPurpose::Register)?;
+        let found = run_blocking(|| session.retry(target.retry_timeout, migrate::stored_level));
+        found.map_err(|error| Self { target, register: None }.database_error(&error))
     }
 
     /// The store of a server without a cluster. Slots and epochs are not checked, and the caller need not number its

@@ -2,9 +2,13 @@
 
 use crate::databases::StoreTestDatabase;
 use crate::engines::{EngineFixture, append_of, between, is_log, user};
-use crate::migrations::one_row;
+use crate::migrations::{execute, one_row};
 use crate::postgres::PostgresTestServer;
 use stentor_engine::FormatLevel;
+use stentor_store::raise_old_store;
+
+/// Gives new tables the index that they had up to format level 3.
+pub(crate) const INDEX_OF_LEVEL_3: &str = "DROP INDEX log_by_chat; CREATE INDEX log_by_contact ON log (owner, contact, id) WHERE contact IS NOT NULL";
 
 const INDEXES: &str = "SELECT string_agg(indexname, ' ') FROM pg_indexes \
                        WHERE schemaname = current_schema AND indexname LIKE 'log_by_%'";
@@ -17,16 +21,17 @@ fn upgrade_replaces_the_index_only_of_an_empty_log() {
     let database = StoreTestDatabase::Postgres(config.clone(), server.address().to_owned());
     let mut engine_fixture = EngineFixture::with_database(database);
     let format = engine_fixture.backend().reader().format();
-    let indexes_at = |level| {
-        format.set_level(level).unwrap();
-        one_row(server, &config, INDEXES).get::<_, String>(0)
+    let indexes = || one_row(server, &config, INDEXES).get::<_, String>(0);
+    let indexes_after_upgrade = || {
+        format.set_level(FormatLevel::new(3)).unwrap();
+        execute(server, &config, INDEX_OF_LEVEL_3);
+        raise_old_store(&*format).unwrap();
+        indexes()
     };
-    assert_eq!(indexes_at(FormatLevel::V4), "log_by_chat", "a new store");
-    assert_eq!(indexes_at(FormatLevel::V3), "log_by_contact", "for the backup of an earlier release");
-    assert_eq!(indexes_at(FormatLevel::V4), "log_by_chat", "an empty log");
-    assert_eq!(indexes_at(FormatLevel::V3), "log_by_contact");
+    assert_eq!(indexes(), "log_by_chat", "a new store");
+    assert_eq!(indexes_after_upgrade(), "log_by_chat", "an empty log");
     crate::log::contacts(&mut engine_fixture);
-    assert_eq!(indexes_at(FormatLevel::V4), "log_by_contact", "a log with entries");
+    assert_eq!(indexes_after_upgrade(), "log_by_contact", "a log with entries");
 }
 
 /// The hash is that of the owner's address followed by the contact.

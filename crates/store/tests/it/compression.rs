@@ -1,8 +1,9 @@
-//! Compressed entries: they are written only from format level 4 on, and every reader gets their XML.
+//! Compressed entries: every reader gets their XML, also beside the plain entries of earlier releases.
 
+use crate::chat_index::INDEX_OF_LEVEL_3;
 use crate::databases::{Engines, StoreTestDatabase, test_each_engine};
 use crate::engines::{EngineFixture, after, amend, append_of, between, is_log, set, user};
-use crate::migrations::one_row;
+use crate::migrations::{execute, one_row};
 use crate::postgres::PostgresTestServer;
 use std::sync::mpsc::channel;
 use stentor_engine::{FormatLevel, LogId, QueryResult, StoreQuery, StoreWrite, WriteSet};
@@ -21,18 +22,14 @@ fn samples() -> [&'static str; 3] {
     [1, 4, 7].map(|line| GOLDEN.lines().nth(line).unwrap())
 }
 
-fn set_level(engine_fixture: &mut EngineFixture, level: FormatLevel) {
-    engine_fixture.backend().reader().format().set_level(level).unwrap();
-}
-
-fn write_at(engine_fixture: &mut EngineFixture, level: FormatLevel, write: StoreWrite) {
+/// Writes as an entity does.
+fn write_compressed(engine_fixture: &mut EngineFixture, write: StoreWrite) {
     engine_fixture.with_store(|store| {
-        store.activate_level(level);
         assert!(store.write(0, set(&user(JULIET), vec![write])).is_ok());
     });
 }
 
-/// Queries as an entity does, in a store that was told no level.
+/// Queries as an entity does.
 fn query_as(engine_fixture: &mut EngineFixture, owner: &str, query: StoreQuery) -> QueryResult {
     let (sender, receiver) = channel();
     let reply = Box::new(move |results: Vec<QueryResult>| sender.send(results).unwrap());
@@ -60,10 +57,8 @@ fn log_has_old_and_compressed_entries_after_an_upgrade(engines: Engines) {
     for mut engine_fixture in engines.open() {
         let fixture = &mut engine_fixture;
         let name = fixture.name;
-        set_level(fixture, FormatLevel::V3);
-        write_at(fixture, FormatLevel::V3, append_of(ID, Some(ROMEO), received));
-        set_level(fixture, FormatLevel::V4);
-        write_at(fixture, FormatLevel::V4, append_of(ID + 1, Some(ROMEO), sent));
+        fixture.write(&user(JULIET), vec![append_of(ID, Some(ROMEO), received)]);
+        write_compressed(fixture, append_of(ID + 1, Some(ROMEO), sent));
         let lengths = stored_lengths(fixture);
         assert!(lengths[0] == received.len() && lengths[1] <= 200, "{name}: {lengths:?}");
 
@@ -77,34 +72,33 @@ fn log_has_old_and_compressed_entries_after_an_upgrade(engines: Engines) {
             assert_eq!(query_as(fixture, owner, query.clone()), both, "{name}: {query:?}");
         }
 
-        write_at(fixture, FormatLevel::V4, amend(ID, encrypted));
+        write_compressed(fixture, amend(ID, encrypted));
         assert!(stored_lengths(fixture)[0] <= encrypted.len() / 2, "{name}");
         assert_eq!(query_as(fixture, JULIET, after(0, 1)), is_log(&[(ID, encrypted)]), "{name}");
     }
 }
 test_each_engine!(log_has_old_and_compressed_entries_after_an_upgrade);
 
-fn restore_compresses_by_the_level_and_backup_has_xml(engines: Engines) {
+fn restore_compresses_and_backup_has_xml(engines: Engines) {
     let [received, ..] = samples();
-    for level in [FormatLevel::V3, FormatLevel::V4] {
+    for level in [FormatLevel::new(3), FormatLevel::NEWEST] {
         let mut source = EngineFixture::new(StorageEngine::Memory);
-        set_level(&mut source, level);
-        write_at(&mut source, level, append_of(ID, Some(ROMEO), received));
+        source.backend().reader().format().set_level(level).unwrap();
+        write_compressed(&mut source, append_of(ID, Some(ROMEO), received));
         let text = backup(&mut source);
         assert!(text.contains(received), "{text}");
         for mut engine_fixture in engines.open() {
             let name = engine_fixture.name;
             restore(engine_fixture.backend(), text.as_bytes()).unwrap();
-            let is_compressed = stored_lengths(&mut engine_fixture) != [received.len()];
-            assert_eq!(is_compressed, level == FormatLevel::V4, "{name}");
+            assert!(stored_lengths(&mut engine_fixture)[0] < received.len(), "{name}");
             assert!(backup(&mut engine_fixture).contains(received), "{name}");
         }
     }
 }
-test_each_engine!(restore_compresses_by_the_level_and_backup_has_xml);
+test_each_engine!(restore_compresses_and_backup_has_xml);
 
 /// The bytes of the table `log` and its indexes for one message of 100 bytes, which is in two archives.
-fn postgres_bytes_per_message(level: FormatLevel) -> u64 {
+fn postgres_bytes_per_message(is_level_3: bool) -> u64 {
     const USERS: u64 = 100;
     const ENTRIES: u64 = 60;
     let server = PostgresTestServer::shared();
@@ -112,21 +106,28 @@ fn postgres_bytes_per_message(level: FormatLevel) -> u64 {
     let config = PostgresConfig { lanes: 1, ..server.config() };
     let database = StoreTestDatabase::Postgres(config.clone(), server.address().to_owned());
     let mut engine_fixture = EngineFixture::with_database(database);
-    set_level(&mut engine_fixture, level);
     let [received, sent, _] = samples();
-    engine_fixture.with_store(|store| {
-        store.activate_level(level);
+    let sets_of = |ticket: u64| {
+        (0..USERS).map(move |number| {
+            let owner = format!("user{number}@example.org");
+            let contact = format!("user{}@example.org", number ^ 1);
+            let sample = if (ticket + number).is_multiple_of(2) { sent } else { received };
+            let entry = sample.replace(JULIET, &owner).replace(ROMEO, &contact);
+            WriteSet { ticket, ..set(&user(&owner), vec![append_of(ID + ticket, Some(&contact), &entry)]) }
+        })
+    };
+    if is_level_3 {
+        execute(server, &config, INDEX_OF_LEVEL_3);
         for ticket in 1..=ENTRIES {
-            for number in 0..USERS {
-                let owner = format!("user{number}@example.org");
-                let contact = format!("user{}@example.org", number ^ 1);
-                let sample = if (ticket + number).is_multiple_of(2) { sent } else { received };
-                let entry = sample.replace(JULIET, &owner).replace(ROMEO, &contact);
-                let writes = vec![append_of(ID + ticket, Some(&contact), &entry)];
-                assert!(store.write(0, WriteSet { ticket, ..set(&user(&owner), writes) }).is_ok());
-            }
+            assert_eq!(engine_fixture.commit(sets_of(ticket).collect()), []);
         }
-    });
+    } else {
+        engine_fixture.with_store(|store| {
+            for set in (1..=ENTRIES).flat_map(sets_of) {
+                assert!(store.write(0, set).is_ok());
+            }
+        });
+    }
     let sizes = "SELECT count(*), pg_relation_size('log') + pg_indexes_size('log') FROM log";
     let row = one_row(server, &config, sizes);
     let entries = row.get::<_, i64>(0).unsigned_abs();
@@ -138,7 +139,22 @@ fn postgres_bytes_per_message(level: FormatLevel) -> u64 {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn archived_message_takes_little_more_than_half_the_disk_of_level_3() {
-    let before = postgres_bytes_per_message(FormatLevel::V3);
-    let now = postgres_bytes_per_message(FormatLevel::V4);
+    let before = postgres_bytes_per_message(true);
+    let now = postgres_bytes_per_message(false);
     assert!(now <= 820 && now * 100 <= before * 58, "{now} bytes, and {before} at level 3");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn view_of_the_log_marks_compressed_entries() {
+    let server = PostgresTestServer::shared();
+    let config = server.config();
+    let database = StoreTestDatabase::Postgres(config.clone(), server.address().to_owned());
+    let mut engine_fixture = EngineFixture::with_database(database);
+    let [received, sent, _] = samples();
+    engine_fixture.write(&user(JULIET), vec![append_of(ID, Some(ROMEO), received)]);
+    write_compressed(&mut engine_fixture, append_of(ID + 1, Some(ROMEO), sent));
+    let shown: Vec<String> =
+        one_row(server, &config, "SELECT array_agg(value ORDER BY id) FROM shown_log").get(0);
+    assert!(shown[0].contains("<body>") && shown[1].starts_with("(compressed"), "{shown:?}");
 }

@@ -12,6 +12,7 @@ use stentor_engine::{FormatLevel, QueryResult, StoreQuery};
 use stentor_store::postgres::PostgresStore;
 use stentor_store::{
     OwnerList, PreloadReason, StorageEngine, StoreConfig, StoreReader, export, import, open_backend,
+    raise_old_store,
 };
 use tokio_postgres::NoTls;
 
@@ -20,8 +21,8 @@ const RELEASES: [&str; 4] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523"];
 /// The format level of a release's data, once it has been opened.
 fn level_of(release: &str) -> FormatLevel {
     match release {
-        "06ba523" => FormatLevel::V3,
-        "f7c30a5" => FormatLevel::V2,
+        "06ba523" => FormatLevel::new(3),
+        "f7c30a5" => FormatLevel::new(2),
         _ => FormatLevel::V1,
     }
 }
@@ -49,9 +50,22 @@ fn rows(backup: &str) -> Vec<&str> {
     rows
 }
 
-fn check(release: &str, engine: &str, reader: &dyn StoreReader) {
-    let level = level_of(release);
-    assert_eq!(reader.format().level(), Ok(level), "{release}, {engine}: only `finish` raises the level");
+/// Checks a store that a release has written, before and after each raise of its level.
+fn check_opened(release: &str, engine: &str, reader: &dyn StoreReader) {
+    check(release, engine, reader, level_of(release));
+    raise_old_store(&*reader.format()).unwrap();
+    check_raised(release, engine, reader);
+}
+
+/// Checks a store at the level at which a server starts on it, and after the upgrade is finished.
+fn check_raised(release: &str, engine: &str, reader: &dyn StoreReader) {
+    check(release, engine, reader, FormatLevel::PREVIOUS);
+    reader.format().set_level(FormatLevel::NEWEST).unwrap();
+    check(release, engine, reader, FormatLevel::NEWEST);
+}
+
+fn check(release: &str, engine: &str, reader: &dyn StoreReader, level: FormatLevel) {
+    assert_eq!(reader.format().level(), Ok(level), "{release}, {engine}");
     assert_index_matches_rows(engine, reader);
     if release == "f09b3d7" {
         // Each engine had a run of its own, so the times and ids in the rows differ.
@@ -124,8 +138,9 @@ fn old_engine_folders_are_migrated() {
             for format in [written, migrated] {
                 let marker = std::fs::read_to_string(config.directory.join("store.json")).unwrap();
                 assert!(marker.contains(&format!("\"format\":{format},")), "{release}: {marker}");
-                check(release, engine.name(), &*open_backend(&config).unwrap().reader());
+                check(release, engine.name(), &*open_backend(&config).unwrap().reader(), level_of(release));
             }
+            check_opened(release, engine.name(), &*open_backend(&config).unwrap().reader());
         }
     }
 }
@@ -139,7 +154,7 @@ fn old_backup_can_be_restored() {
             let config = StoreConfig::new(engine, folder.path().join("store"));
             let has_secret = import(&config, backup.as_bytes()).unwrap().secret.is_some();
             assert_eq!(has_secret, level_of(release) > FormatLevel::V1);
-            check(release, "a backup", &*open_backend(&config).unwrap().reader());
+            check_raised(release, "a backup", &*open_backend(&config).unwrap().reader());
         }
     }
 }
@@ -149,7 +164,11 @@ fn old_backup_can_be_restored_into_a_database(kind: DatabaseKind) {
         let backup = text(release, "backup.jsonl");
         let mut engine_fixture = EngineFixture::with_database(kind.create());
         stentor_store::restore(engine_fixture.backend(), backup.as_bytes()).unwrap();
-        check(release, &format!("a backup in {}", engine_fixture.name), &*engine_fixture.backend().reader());
+        check_raised(
+            release,
+            &format!("a backup in {}", engine_fixture.name),
+            &*engine_fixture.backend().reader(),
+        );
     }
 }
 test_each_database!(old_backup_can_be_restored_into_a_database);
@@ -169,8 +188,9 @@ fn old_database_is_migrated() {
         let (client, connection) = runtime.block_on(tokio_postgres::connect(&server.url, NoTls)).unwrap();
         runtime.spawn(connection);
         runtime.block_on(client.batch_execute(&dump)).unwrap();
+        assert_eq!(PostgresStore::stored_level(&config).unwrap(), Some(level_of(release)));
         let postgres = PostgresStore::open(&config).unwrap();
-        check(release, "PostgreSQL", &*postgres.open_standalone().unwrap().reader());
+        check_opened(release, "PostgreSQL", &*postgres.open_standalone().unwrap().reader());
         let version =
             runtime.block_on(client.query_one(&format!("SELECT version FROM {schema}.schema_version"), &[]));
         assert!(version.unwrap().get::<_, i32>(0) > 3, "{release} would still open it");
@@ -192,6 +212,6 @@ fn old_collections_of_mongodb_are_read() {
         router
             .run("admin", doc! { "shardCollection": format!("{}.rows", database.name), "key": { "_id": 1 } });
         let mut engine_fixture = EngineFixture::with_database(StoreTestDatabase::Mongo(database));
-        check(release, "MongoDB", &*engine_fixture.backend().reader());
+        check_opened(release, "MongoDB", &*engine_fixture.backend().reader());
     }
 }

@@ -10,14 +10,12 @@ use stentor_engine::{
     FormatLevel, FormatLevelRange, MemberInfo, RegistryRequest, RegistryResponse, RoutingTableChange,
 };
 use stentor_store::postgres::PostgresStore;
-use stentor_store::{FormatLevelError, MemoryBackend, StorageEngine, StoreFormat, export, restore};
+use stentor_store::{
+    FormatLevelError, MemoryBackend, StorageEngine, StoreFormat, export, remove_stopped_members, restore,
+};
 
-const LEVELS: [(FormatLevel, &str); 4] = [
-    (FormatLevel::V1, "{\"stentor_export\":2}"),
-    (FormatLevel::V2, "{\"stentor_export\":3}"),
-    (FormatLevel::V3, "{\"stentor_export\":4}"),
-    (FormatLevel::V4, "{\"stentor_export\":5}"),
-];
+const LEVELS: [(FormatLevel, &str); 2] =
+    [(FormatLevel::PREVIOUS, "{\"stentor_export\":5}"), (FormatLevel::NEWEST, "{\"stentor_export\":6}")];
 
 fn format(engine_fixture: &mut EngineFixture) -> Arc<dyn StoreFormat> {
     engine_fixture.backend().reader().format()
@@ -29,7 +27,7 @@ fn backup(engine_fixture: &mut EngineFixture) -> String {
     String::from_utf8(text).unwrap()
 }
 
-fn level_is_restored_from_a_backup_and_persists(engines: Engines) {
+fn old_backup_is_restored_at_the_previous_level_which_persists(engines: Engines) {
     let mut old = EngineFixture::new(StorageEngine::Memory);
     format(&mut old).set_level(FormatLevel::V1).unwrap();
     old.write(&user("romeo@example.org"), vec![append(1, "one")]);
@@ -43,7 +41,7 @@ fn level_is_restored_from_a_backup_and_persists(engines: Engines) {
         );
         restore(engine_fixture.backend(), text.as_bytes()).unwrap();
         for (level, first_line) in LEVELS {
-            if level > FormatLevel::V1 {
+            if level > FormatLevel::PREVIOUS {
                 format(&mut engine_fixture).set_level(level).unwrap();
             }
             engine_fixture.reopen();
@@ -57,7 +55,7 @@ fn level_is_restored_from_a_backup_and_persists(engines: Engines) {
         }
     }
 }
-test_each_engine!(level_is_restored_from_a_backup_and_persists);
+test_each_engine!(old_backup_is_restored_at_the_previous_level_which_persists);
 
 fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
     let text = backup(&mut EngineFixture::new(StorageEngine::Memory));
@@ -70,9 +68,8 @@ fn restore_raises_the_level_of_an_empty_store(engines: Engines) {
 test_each_engine!(restore_raises_the_level_of_an_empty_store);
 
 fn old_member_prevents_raising_the_level(engines: Engines) {
-    check_old_member_blocks_level(engines, FormatLevel::V1, FormatLevel::V2);
-    check_old_member_blocks_level(engines, FormatLevel::V1, FormatLevel::NEWEST);
-    check_old_member_blocks_level(engines, FormatLevel::V3, FormatLevel::V4);
+    check_old_member_blocks_level(engines, FormatLevel::V1, FormatLevel::PREVIOUS);
+    check_old_member_blocks_level(engines, FormatLevel::PREVIOUS, FormatLevel::NEWEST);
 }
 test_each_engine!(old_member_prevents_raising_the_level);
 
@@ -97,6 +94,13 @@ fn check_old_member_blocks_level(engines: Engines, before: FormatLevel, after: F
         assert_eq!(format.set_level(after), Ok(()), "{}", fixture.name);
         assert_eq!((format.level(), fixture.table().version()), (Ok(after), 4), "{}", fixture.name);
     };
+    with_shared_store(engines, check);
+}
+
+fn with_shared_store(
+    engines: Engines,
+    check: impl FnOnce(members::SharedStoreFixture, Arc<dyn StoreFormat>),
+) {
     match engines {
         Engines::Embedded => {
             let memory = MemoryBackend::new();
@@ -114,6 +118,22 @@ fn check_old_member_blocks_level(engines: Engines, before: FormatLevel, after: F
     }
 }
 
+fn members_are_removed_only_if_all_have_stopped(engines: Engines) {
+    with_shared_store(engines, |mut fixture, _| {
+        let running = fixture.join("running");
+        fixture.join("killed");
+        let renew = || drop(fixture.other.request(&RegistryRequest::Renew(running)));
+        assert_eq!(remove_stopped_members(&mut *fixture.shared, renew), Ok(false), "{}", fixture.name);
+        assert_eq!(fixture.table().members().len(), 2, "{}", fixture.name);
+
+        assert_eq!(remove_stopped_members(&mut *fixture.shared, || {}), Ok(true), "{}", fixture.name);
+        assert!(fixture.table().members().is_empty(), "{}", fixture.name);
+        // A member that was only paused must not continue.
+        fixture.check(RegistryRequest::Renew(running), RegistryResponse::Fenced);
+    });
+}
+test_each_engine!(members_are_removed_only_if_all_have_stopped);
+
 /// The program of level 1 has opened the store before the level rose. These are its statement and its data.
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -124,7 +144,7 @@ fn member_without_levels_cannot_join_later_levels() {
     let config = of_version_1(server, "");
     let format = PostgresStore::open(&config).unwrap().open_standalone().unwrap().reader().format();
     assert_eq!(format.level(), Ok(FormatLevel::V1), "older tables are migrated only this far");
-    for level in [FormatLevel::NEWEST, FormatLevel::V2, FormatLevel::NEWEST] {
+    for level in [FormatLevel::NEWEST, FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
         execute(server, &config, join);
         assert!(matches!(format.set_level(level), Err(FormatLevelError::Unsupported { .. })));
         execute(server, &config, "DELETE FROM members");

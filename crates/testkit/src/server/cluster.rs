@@ -156,6 +156,12 @@ impl TestCluster {
         process::run(self.command(first.name).arg("restore").arg(&file)).map(drop)
     }
 
+    /// Runs SQL on the store's tables in PostgreSQL, and returns the rows.
+    pub fn sql(&self, statements: &str) -> Result<String, String> {
+        let statements = format!("SET search_path = stentor; {statements}");
+        process::run(Command::new("psql").args([&self.database.url, "-XAtqc", &statements]))
+    }
+
     /// Sets the settings for the federation with other servers. They apply to members that are started later.
     pub fn federate(&mut self, settings: &str) {
         settings.clone_into(&mut self.federation);

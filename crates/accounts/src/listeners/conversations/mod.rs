@@ -21,7 +21,6 @@ use crate::user::{
 use muting::{MUTED_RECORD, MutedChats};
 use records::{ChatListSummary, ReadMarker, SUMMARY};
 use refused_markers::{REFUSED_MARKERS_RECORD, RefusedMarkers};
-use stentor_engine::FormatLevel;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ChatListRequest, RefreshChats};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
@@ -177,14 +176,11 @@ impl ConversationView<'_> {
     fn check_available(&self) -> Result<(), StanzaError> {
         let hosts = self.hosts();
         let has_archive = hosts.get(self.jid().domain()).is_some_and(|host| host.has_archive());
-        let refused = |text: String| StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text);
         if !has_archive || !self.status().exists {
-            return Err(refused(
-                "The list of chats needs a message archive, which is not enabled for this account."
-                    .to_owned(),
-            ));
+            let text = "The list of chats needs a message archive, which is not enabled for this account.";
+            return Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_text(text));
         }
-        hosts.level.require(FormatLevel::V3, "The list of chats").map_err(|error| refused(error.to_string()))
+        Ok(())
     }
 
     /// Begins a list in memory, unless the account has one. A refresh fills it.
@@ -251,9 +247,6 @@ impl ConversationView<'_> {
 
     /// Records that the next refresh has to count all unread chats, since any of them may have lost messages.
     fn record_pruning(&mut self) {
-        if self.hosts().level < FormatLevel::V4 {
-            return;
-        }
         let Some(summary) = self.summary.as_mut() else { return };
         summary.prunings += 1;
         self.put_summary();

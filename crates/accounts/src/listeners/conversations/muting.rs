@@ -7,7 +7,6 @@ use super::ConversationView;
 use super::rooms::room_chat_name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::state::stored;
@@ -74,9 +73,7 @@ impl ConversationView<'_> {
         let muted = &mut self.muted.until;
         muted.retain(|name, until| **name != *chat && *until > unix);
         muted.extend(until.map(|until| (chat.into(), until)));
-        if self.hosts().level >= FormatLevel::V4 {
-            let record = stored::encode(&self.muted);
-            self.out.put(STATE, MUTED_RECORD, record);
-        }
+        let record = stored::encode(&self.muted);
+        self.out.put(STATE, MUTED_RECORD, record);
     }
 }

@@ -4,7 +4,6 @@
 use super::ConversationView;
 use super::records::ReadMarker;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::stored;
 
@@ -22,9 +21,6 @@ pub(super) struct RefusedMarkers {
 impl ConversationView<'_> {
     /// Stores a marker until the list is built.
     pub(super) fn keep_refused_marker(&mut self, marker: ReadMarker) {
-        if self.hosts().level < FormatLevel::V4 {
-            return;
-        }
         let markers = &mut self.refused_markers.markers;
         markers.retain(|other| other.with != marker.with);
         if markers.len() >= CHATS_MAX {

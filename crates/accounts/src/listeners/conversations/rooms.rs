@@ -3,12 +3,11 @@
 //!
 //! Each chat has an address of its own. Private messages in a room of this server are a chat with the occupant's
 //! address. The room's own messages to the account, such as an invitation, are listed only while its log has no chat.
-//! Both need format level 4.
 
 use super::ConversationView;
 use super::records::ChatRecord;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_engine::{Collection, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use stentor_entity_core::protocol::subscriptions::RoomLogRange;
@@ -81,9 +80,6 @@ impl ConversationView<'_> {
 
     /// The name of the other chat with the same address: that of a room's log, or that of the room's own messages.
     pub(super) fn same_address_chat(&self, chat: &str) -> Option<Box<str>> {
-        if self.hosts().level < FormatLevel::V4 {
-            return None;
-        }
         match room_for_chat(chat) {
             Some(room) => Some(room.into()),
             None => self.all_listeners().subscriptions().contains_key(chat).then(|| room_chat_name(chat)),
@@ -94,7 +90,7 @@ impl ConversationView<'_> {
     pub(super) fn mark_read_if_ended(&mut self, room: &str) {
         let subscription = self.all_listeners().subscriptions().get(room);
         let is_current = subscription.is_some_and(|subscription| !subscription.is_over);
-        if is_current || self.hosts().level < FormatLevel::V4 || self.check_available().is_err() {
+        if is_current || self.check_available().is_err() {
             return;
         }
         let record = stored::encode(&EndedSubscription { read: self.delivery().tail().0 });

@@ -5,7 +5,7 @@
 use super::ConversationView;
 use super::records::{BY_ADDRESS, ChatRecord};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, FormatLevel, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Collection, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{ExportStage, ImportResult, invalid_address};
@@ -66,9 +66,6 @@ impl ConversationView<'_> {
         at: u64,
         is_flagged: bool,
     ) -> ImportResult {
-        if self.hosts().level < FormatLevel::V4 {
-            return Err("they need `stentor cluster upgrade finish`".to_owned());
-        }
         if !self.hosts().get(self.jid().domain()).is_some_and(|host| host.has_archive()) {
             return Err("the domain has no archive: set archive = true".to_owned());
         }

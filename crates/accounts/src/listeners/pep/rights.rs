@@ -121,7 +121,7 @@ impl PepView<'_> {
     fn grant_message(&self, who: &BareJid) -> Option<(EntityKey, Stanza)> {
         let is_other_account = |key: &EntityKey| matches!(key, EntityKey::User(_)) && key.jid() != self.jid();
         let account = self.hosts().entity_of(&who.to_jid()).filter(is_other_account)?;
-        Some((account, GrantNotice::new(self.hosts().level, self.now.unix).to_message(self.jid(), who)))
+        Some((account, GrantNotice { at: Some(self.now.unix) }.to_message(self.jid(), who)))
     }
 
     /// Checks that the outbox has room for notifications of new rights.

@@ -5,7 +5,6 @@ use super::PushView;
 use super::xep_0357_push::PushRegistration;
 use crate::user::AccountFact;
 use std::sync::Arc;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::Hosts;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::push::{
@@ -43,24 +42,23 @@ fn find_app<'a>(hosts: &'a Hosts, account: &BareJid, form: &PushDevice) -> Optio
 
 impl PushRegistration {
     /// True if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
-    fn is_with_own_host(&self, hosts: &Hosts, account: &BareJid) -> bool {
-        hosts.level >= FormatLevel::V3
-            && self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain()
+    fn is_with_own_host(&self, account: &BareJid) -> bool {
+        self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain()
     }
 
     /// The device, if the registration is with the account's own host.
-    pub(super) fn own_device(&self, hosts: &Hosts, account: &BareJid) -> Option<&PushDevice> {
-        if self.is_with_own_host(hosts, account) { self.device.as_ref() } else { None }
+    pub(super) fn own_device(&self, account: &BareJid) -> Option<&PushDevice> {
+        if self.is_with_own_host(account) { self.device.as_ref() } else { None }
     }
 
     /// The configured app that the registration is for.
     pub(super) fn app<'a>(&self, hosts: &'a Hosts, account: &BareJid) -> Option<&'a PushApp> {
-        find_app(hosts, account, self.own_device(hosts, account)?)
+        find_app(hosts, account, self.own_device(account)?)
     }
 
     /// Refuses a new registration that is meant for a configured app, and can never work.
     pub(super) fn check_app(&self, hosts: &Hosts, account: &BareJid) -> Result<(), StanzaError> {
-        if !self.is_with_own_host(hosts, account) {
+        if !self.is_with_own_host(account) {
             return Ok(());
         }
         let error = |condition, text: &str| Err(StanzaError::new(condition).with_text(text));
@@ -78,11 +76,6 @@ impl PushRegistration {
         if form.id().is_none() {
             let text = "The form specifies no device. Set the field device_id, or endpoint for Web Push.";
             return error(StanzaCondition::BadRequest, text);
-        }
-        if form.is_voip()
-            && let Err(too_low) = hosts.level.require(FormatLevel::V4, "VoIP push")
-        {
-            return error(StanzaCondition::FeatureNotImplemented, &too_low.to_string());
         }
         match hosts.push_device_checks.get(&app.name).map(|check| check(&form)) {
             Some(Err(text)) => error(StanzaCondition::BadRequest, text),
@@ -113,7 +106,7 @@ impl PushView<'_> {
 
     /// True if the registration has a token of Apple's PushKit. iOS ends an app that gets anything but a call there.
     pub(super) fn is_voip(&self, client: &PushRegistration) -> bool {
-        client.own_device(self.hosts(), self.jid()).is_some_and(PushDevice::is_voip)
+        client.own_device(self.jid()).is_some_and(PushDevice::is_voip)
     }
 
     /// The registrations that can get a test notification.
@@ -213,7 +206,7 @@ impl PushView<'_> {
             client.in_flight = None;
             return;
         }
-        if hosts.level >= FormatLevel::V4 && client.wants_badge(app) {
+        if client.wants_badge(app) {
             client.badge = message_count.unwrap_or_default();
         }
         out.call(client.app_request(app, request, content).with_from(&own));

@@ -8,7 +8,6 @@ use super::notification::Notification;
 use super::publish::PendingPush;
 use super::xep_0357_push::PushRegistration;
 use siphasher::sip::SipHasher13;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::protocol::push::PushVerdict;
 use stentor_entity_core::stanza::notification_filter::NotificationKind;
 use stentor_xmpp::Jid;
@@ -74,7 +73,6 @@ impl PushView<'_> {
         if !has_content {
             notification.remove_content();
         }
-        notification.is_groupchat &= self.hosts().level >= FormatLevel::V4;
         let (push, _, out) = self.split();
         let Some(client) = push.client(number) else { return };
         // A subscriber who is in the room receives a message twice.

@@ -11,7 +11,7 @@ use super::notification::{Notification, WakeTrigger};
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{FormatLevel, StreamId};
+use stentor_engine::StreamId;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::stanza::notification_filter::sender_ids;
@@ -278,8 +278,7 @@ impl PushView<'_> {
         if !std::mem::take(&mut self.undecided.is_changed) {
             return;
         }
-        let notifications =
-            if self.hosts().level >= FormatLevel::V4 { self.undecided_notifications() } else { Vec::new() };
+        let notifications = self.undecided_notifications();
         let is_stored = !notifications.is_empty();
         let was_stored = std::mem::replace(&mut self.undecided.is_stored, is_stored);
         if is_stored {

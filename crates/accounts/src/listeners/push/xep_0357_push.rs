@@ -14,7 +14,7 @@ use super::tigase::{self, TigaseOptions};
 use super::{PushListener, PushView};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, Resource};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, InjectedBugs, Now, StoredRecord};
+use stentor_engine::{InjectedBugs, Now, StoredRecord};
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::node_model::item::serialize_payload;
@@ -28,7 +28,7 @@ use stentor_xmpp::{IqType, Jid, StanzaCondition, StanzaError, ns};
 /// The specification.
 pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     account_features: &[ns::PUSH],
-    account_extensions: (FormatLevel::V4, tigase::FEATURES),
+    account_extensions: tigase::FEATURES,
     namespaces: &[ns::PUSH],
     ..ProtocolFeature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
@@ -168,11 +168,9 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
             let service = service.as_str().into();
             let node = node.into();
             let mut new = PushRegistration::new(request.now, service, node, resource, options);
-            if account.hosts().level >= FormatLevel::V4 {
-                new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
-            }
+            new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
             new.check_app(account.hosts(), account.jid())?;
-            let is_direct = new.own_device(account.hosts(), account.jid()).is_some();
+            let is_direct = new.own_device(account.jid()).is_some();
             let displaced = account.register(new, is_direct);
             if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
                 let text = format!(
@@ -302,13 +300,10 @@ impl PushView<'_> {
             options,
         );
         if let Some(json) = tigase {
-            if self.hosts().level < FormatLevel::V4 {
-                return Err("its key and filters need `stentor cluster upgrade finish`".to_owned());
-            }
             let tigase = TigaseOptions::from_json(json).ok_or("its key or its filters are invalid")?;
             new.tigase = Some(Box::new(tigase));
         }
-        let is_direct = new.own_device(self.hosts(), self.jid()).is_some();
+        let is_direct = new.own_device(self.jid()).is_some();
         self.register(new, is_direct);
         self.store_registrations();
         Ok(())
@@ -328,9 +323,7 @@ impl PushView<'_> {
         }
         // The next process or member loads an account with this record, and so retries the notification.
         let has_stored_pending = self.clients.iter().any(|client| client.pending.is_some());
-        if std::mem::replace(&mut self.has_stored_pending, has_stored_pending) != has_stored_pending
-            && self.hosts().level >= FormatLevel::V3
-        {
+        if std::mem::replace(&mut self.has_stored_pending, has_stored_pending) != has_stored_pending {
             match has_stored_pending {
                 true => self.out.put(SUSPENDED, PUSH_RECORD, "{}"),
                 false => self.out.delete(SUSPENDED, PUSH_RECORD),

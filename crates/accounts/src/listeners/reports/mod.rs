@@ -6,7 +6,7 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
     IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
-use stentor_engine::{EntityKey, FormatLevel, QueryResult};
+use stentor_engine::{EntityKey, QueryResult};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::admin_tasks::reports::{self, UserReport};
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
@@ -97,9 +97,6 @@ impl AbuseReportView<'_> {
 
     /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
     pub(crate) fn file_report(&mut self, report: &UserReport) {
-        if self.hosts().level < FormatLevel::V2 {
-            return;
-        }
         let host = self.jid().to_domain();
         let hour = self.now.unix / 3_600_000;
         let target = EntityKey::User(host.clone());
@@ -124,5 +121,5 @@ impl AbuseReportView<'_> {
 pub(super) fn room_to_query(hosts: &Hosts, host: &BareJid, report: &UserReport) -> Option<BareJid> {
     let room = FullJid::parse(&report.reported).ok()?.to_bare();
     let is_own = room.local().is_some() && hosts.muc_domain(host.domain()) == Some(room.domain());
-    (is_own && report.author.is_none() && hosts.level >= FormatLevel::V3).then_some(room)
+    (is_own && report.author.is_none()).then_some(room)
 }

@@ -2,7 +2,7 @@
 
 use super::AccountScripts;
 use crate::user::AccountView;
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::protocol::subscriptions::SubscriberCheck;
@@ -39,9 +39,6 @@ impl AccountView<'_, AccountScripts> {
 
     /// Lets the rooms to which the account subscribes decide again, after its claims have changed.
     pub(super) fn recheck_subscriptions(&mut self) {
-        if self.hosts().level < FormatLevel::V4 {
-            return;
-        }
         let mut checks = Vec::new();
         for subscription in self.all_listeners().subscriptions().values() {
             let Ok(room) = BareJid::parse(&subscription.room) else { continue };

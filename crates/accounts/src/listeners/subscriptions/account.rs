@@ -3,9 +3,7 @@
 use super::delivery::SubscriptionPage;
 use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
 use std::collections::BTreeSet;
-use stentor_engine::{
-    EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,
-};
+use stentor_engine::{EntityKey, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
@@ -307,7 +305,7 @@ impl AccountMucSubView<'_> {
             return;
         }
         new.gaps.push(gap);
-        if self.hosts().level >= FormatLevel::V4 && new.gaps.len() <= GAPS_MAX {
+        if new.gaps.len() <= GAPS_MAX {
             return;
         }
         let oldest = new.gaps.remove(0);

@@ -3,7 +3,6 @@
 
 use super::AccountTraceView;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::admin_tasks::trace::{DeliveryState, TraceDirection, TraceEvent};
 use stentor_entity_core::state::stored;
@@ -45,9 +44,7 @@ impl AccountTraceView<'_> {
             events.remove(0);
         }
         events.push((peer.bare().to_owned(), event));
-        if self.hosts().level >= FormatLevel::V4 {
-            let record = stored::encode(&self.drops);
-            self.out.put(STATE, DROPS_RECORD, record);
-        }
+        let record = stored::encode(&self.drops);
+        self.out.put(STATE, DROPS_RECORD, record);
     }
 }

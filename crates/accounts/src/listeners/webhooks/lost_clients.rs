@@ -2,7 +2,7 @@
 //!
 //! The room counted the client as present, and the account knew only in memory what it had not acknowledged. So the
 //! account stores the positions of its clients from time to time. If it is loaded and a client is gone, it asks the room
-//! for the later messages, and emits their events. The client may have received some of them. That needs format level 4.
+//! for the later messages, and emits their events. The client may have received some of them.
 //!
 //! The request has to reach the room before the news that the client is gone, which ends a temporary room. For a room
 //! of another server, the account itself has the messages (`user/rooms/journal.rs`).
@@ -11,7 +11,7 @@ use super::account::AccountWebhooksView;
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{EntityKey, FormatLevel, RoomCursors};
+use stentor_engine::{EntityKey, RoomCursors};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
@@ -93,9 +93,8 @@ fn is_delayed(message: &Stanza) -> bool {
 impl AccountWebhooksView<'_> {
     /// Starts to store positions if this stanza ends the response to a join request, or is a first live message.
     pub(super) fn track_room_message(&mut self, stanza: &Stanza) {
-        let is_from_room = stanza.kind() == StanzaKind::Message
-            && stanza.message_type() == MessageType::Groupchat
-            && self.hosts().level >= FormatLevel::V4;
+        let is_from_room =
+            stanza.kind() == StanzaKind::Message && stanza.message_type() == MessageType::Groupchat;
         if is_from_room
             && (is_subject(stanza) || !self.positions.is_timer_set && !is_delayed(stanza))
             && stanza.from().is_some_and(|from| self.hosts().is_room_service(from.domain()))
@@ -110,7 +109,7 @@ impl AccountWebhooksView<'_> {
             return;
         }
         let mut all = Vec::new();
-        if self.has_webhook(WebhookEventKind::RoomMessageOffline) && self.hosts().level >= FormatLevel::V4 {
+        if self.has_webhook(WebhookEventKind::RoomMessageOffline) {
             all.extend(self.clients().iter().flat_map(positions_of));
         }
         if all.is_empty() && self.positions.all.is_empty() {

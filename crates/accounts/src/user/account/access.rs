@@ -4,7 +4,7 @@
 use super::password_reset::RESET;
 use crate::user::{AccountFact, User};
 use stentor_auth::KnownClient;
-use stentor_engine::{Effects, EntityKey, FormatLevel, InjectedBugs, Now, StoredRecord};
+use stentor_engine::{Effects, EntityKey, InjectedBugs, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{CLIENTS, STATE};
 use stentor_entity_core::account_model::status::{AccountGeneration, GENERATION};
 use stentor_entity_core::protocol::InternalElement;
@@ -76,7 +76,7 @@ impl User {
 
     /// Ends the account's grants ([`stentor_entity_core::account_model::status`]). The host removes its invitations.
     fn end_generation(&mut self, now: Now, effects: &mut Effects) {
-        if self.hosts.level < FormatLevel::V3 || is_guest(&self.jid) {
+        if is_guest(&self.jid) {
             return;
         }
         let generation = AccountGeneration { v: 1, since: now.unix };

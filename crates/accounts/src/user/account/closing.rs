@@ -12,7 +12,7 @@ use crate::user::User;
 use crate::user::contacts::Roster;
 use crate::user::messages::Inbox;
 use crate::user::received::{FilterStep, ReceivedStanza};
-use stentor_engine::{CommandReply, Effects, EntityKey, FormatLevel, ForwardOutcome, Now, StoreWrite};
+use stentor_engine::{CommandReply, Effects, EntityKey, ForwardOutcome, Now, StoreWrite};
 use stentor_entity_core::account_model::collection::{ACCOUNT, ROSTER};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::SettleRequest;
@@ -88,9 +88,6 @@ impl User {
     /// Asks the senders at other hosts to settle the messages that this account has confirmed. The erasure keeps no
     /// record of them, so a retransmission after a crash could reach a new account once the domain is added again.
     fn request_settling(&mut self, now: Now, effects: &mut Effects) {
-        if self.hosts.level < FormatLevel::V4 {
-            return;
-        }
         let mut requests = Vec::new();
         for sender in self.delivery.known_senders() {
             if sender.local().is_some()

@@ -10,7 +10,7 @@ use super::xep_0484_clients::with_clients;
 use crate::user::User;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
 use stentor_auth::Credential;
-use stentor_engine::{self as engine, Effects, FormatLevel, Now, QueryResult, StoreQuery};
+use stentor_engine::{self as engine, Effects, Now, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::{DisabledBy, EXTERNAL, ExternalIdentity, is_new_password};
 use stentor_entity_core::protocol::accounts::{
@@ -28,7 +28,7 @@ pub(super) fn create(
 ) -> engine::CommandReply {
     // A new account would discard the data that an import has stored so far. Only an operator may decide that.
     let is_imported = user.imported.as_ref().is_some_and(|imported| !imported.is_finished);
-    if user.hosts.level < FormatLevel::V2 || is_imported && !create.is_by_operator {
+    if is_imported && !create.is_by_operator {
         return engine::CommandReply::Failed;
     }
     if is_guest(&user.jid) {
@@ -45,7 +45,7 @@ pub(super) fn create(
 
 /// Handles a provider's request. Each request reads records first, so they are handled in turn.
 pub(super) fn handle_request(user: &mut User, request: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
-    if user.account.is_none() || user.hosts.level < FormatLevel::V2 {
+    if user.account.is_none() {
         return Err(StanzaCondition::ItemNotFound.into());
     }
     let provider_request = request.decode()?;
@@ -138,7 +138,7 @@ fn admit(
     if is_changed || login.relinks {
         updated.password_changed = login.password_changed;
     }
-    if ends_generation && user.hosts.level >= FormatLevel::V3 {
+    if ends_generation {
         return with_clients(|user, request, records, effects| {
             let error = StreamError::new(StreamCondition::Reset).with_text("the password was changed");
             let scope = AccessScope::Account { except: None, installations: &records };

@@ -5,12 +5,12 @@
 
 use crate::user::User;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Effects, FormatLevel, SessionHandover};
+use stentor_engine::{Effects, SessionHandover};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::is_guest;
 
-/// The key of the record, in the collection `state`. Format level 4.
+/// The key of the record, in the collection `state`.
 pub(crate) const REVOKED_SESSIONS: &str = "revoked-sessions";
 
 /// The sessions that the account's last revocation has ended.
@@ -27,7 +27,7 @@ impl User {
     /// Stores that no session from before now may attach, except those that the account has now.
     pub(super) fn revoke_other_sessions(&mut self, effects: &mut Effects) {
         let is_needed = self.hosts.is_clustered && self.account.is_some() && !is_guest(&self.jid);
-        if !is_needed || self.hosts.level < FormatLevel::V4 {
+        if !is_needed {
             return;
         }
         let spared = self.resources.iter().map(|resource| resource.name().into()).collect();

@@ -8,7 +8,7 @@ use crate::user::User;
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive, respond_with};
 use crate::user::received::{FilterStep, ReceivedStanza};
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, Now, QueryResult};
+use stentor_engine::{Effects, EntityEvent, EntityKey, Now, QueryResult};
 use stentor_entity_core::account_model::invitations::{
     self as records, BATCH_SIZE, InvitationIndex, StoredInvitation,
 };
@@ -40,9 +40,6 @@ const CLAIM_TTL: u64 = 60_000;
 impl User {
     /// Notifies the host that a token of this account has made a contact, so that it no longer creates an account.
     pub(crate) fn report_used_invitation(&mut self, now: Now, token: &str, effects: &mut Effects) {
-        if self.hosts.level < FormatLevel::V4 {
-            return;
-        }
         let host = self.jid.to_domain();
         let notice = InvitationEndNotice { token: token.into() }.to_message(&self.jid, &host);
         self.delivery.post(now, EntityKey::User(host), notice, effects);
@@ -51,9 +48,6 @@ impl User {
     /// Notifies an account that this host has refused its invitation. The notice may be lost, since nobody has learned
     /// the token, and it expires.
     fn report_refused_invitation(&self, account: BareJid, token: &str, effects: &mut Effects) {
-        if self.hosts.level < FormatLevel::V4 {
-            return;
-        }
         let notice = InvitationEndNotice { token: token.into() }.to_message(&self.jid, &account);
         effects.send(EntityKey::User(account), EntityEvent::Relay(notice));
     }

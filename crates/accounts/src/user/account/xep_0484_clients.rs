@@ -10,7 +10,7 @@ use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest,
 use crate::user::{User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{Credential, KnownClient, TokenRecord};
-use stentor_engine::{Effects, FormatLevel, Now, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::CREDENTIALS;
 use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
 use stentor_entity_core::protocol::InternalElement;
@@ -190,7 +190,7 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
 }
 
 /// Removes a client with its tokens, its sessions and its push registration. A tombstone takes its place among the
-/// [`CLIENTS_MAX`] records. Below format level 4 there is none, because the previous release would list it as a device.
+/// [`CLIENTS_MAX`] records.
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
@@ -202,8 +202,7 @@ pub(super) fn remove_client(
     let client = known
         .and_then(|record| KnownClient::from_json(&record.value))
         .ok_or(StanzaCondition::ItemNotFound)?;
-    let tombstone = if user.hosts.level >= FormatLevel::V4 { client.tombstone() } else { None };
-    match tombstone {
+    match client.tombstone() {
         Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
         None => effects.delete(CLIENTS, id),
     }

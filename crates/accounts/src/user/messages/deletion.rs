@@ -8,7 +8,7 @@ use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, 
 use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, FormatLevel, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite};
+use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::archive::aliases;
@@ -271,11 +271,6 @@ fn respond(request: &IqRequest<'_>, deleted: u64) -> HandlerResult {
 }
 
 fn begin(user: &mut User, now: Now, target: DeletionTarget, effects: &mut Effects) -> HandlerResult {
-    let refused = |text: String| StanzaError::new(StanzaCondition::NotAllowed).with_text(text);
-    user.hosts
-        .level
-        .require(FormatLevel::V4, "Deleting messages")
-        .map_err(|error| refused(error.to_string()))?;
     user.emit(now, AccountFact::Deleting, effects);
     // The list of chats must not be counted meanwhile.
     exclusive(|user, _, _| match target {

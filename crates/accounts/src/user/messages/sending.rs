@@ -3,7 +3,7 @@
 use crate::user::feature::StanzaDirection;
 use crate::user::iq::RequestOrigin;
 use crate::user::{AccountFact, User};
-use stentor_engine::{CommandReply, Effects, EntityEvent, EntityKey, FormatLevel, Now};
+use stentor_engine::{CommandReply, Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::RouteTarget;
 use stentor_entity_core::account_model::status::InactiveAccountError;
 use stentor_entity_core::delivery::{DedupKey, OutgoingMessage};
@@ -122,7 +122,6 @@ impl User {
         let at = self.account.as_ref().map_or(0, |account| account.previous_removed);
         let is_needed = at > 0
             && matches!(target, EntityKey::Room(_))
-            && self.hosts.level >= FormatLevel::V4
             && message.message_type() == MessageType::Groupchat
             && message.has_child("retract", ns::RETRACT);
         if is_needed {

@@ -1,7 +1,7 @@
 //! The import of an account's messages. An archived one is settled at once, so it is neither sent nor delivered again.
 
 use crate::user::User;
-use stentor_engine::{Effects, FormatLevel, LogId, Now};
+use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::ArchiveRetention;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::stanza::xep_0203_delay;
@@ -38,7 +38,7 @@ impl User {
             _ => EntryDirection::In(self.imported_targets(&stanza)),
         };
         let mut entry = LogEntry { is_archived, ..LogEntry::new(Now { unix: at, ..now }, direction, stanza) };
-        entry.is_read = !message.is_waiting && self.hosts.level >= FormatLevel::V4;
+        entry.is_read = !message.is_waiting;
         self.ensure_id_key(now.unix, effects);
         let id = self.delivery.next_id(at);
         let bytes = append_entry(id, &mut entry, message, effects);

@@ -19,7 +19,7 @@ use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{Effects, FormatLevel, ForwardOutcome, Now, StreamId};
+use stentor_engine::{Effects, ForwardOutcome, Now, StreamId};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::stanza::xep_0334_hints;
 use stentor_entity_core::state::lazy_box::ConstEmpty;
@@ -195,8 +195,7 @@ impl User {
 
     /// True if the messages of a stream that is lost in a crash get events.
     fn reports_lost_messages(&self) -> bool {
-        self.hosts.level >= FormatLevel::V4
-            && self.hosts.has_webhook(WebhookEventKind::RoomMessageOffline, self.jid.domain())
+        self.hosts.has_webhook(WebhookEventKind::RoomMessageOffline, self.jid.domain())
     }
 
     /// True if a stanza from another server belongs into a journal.
@@ -225,9 +224,8 @@ impl User {
         if !self.is_for_journal(stanza) {
             return self.receive(now, stanza.clone(), is_reliable, effects);
         }
-        if self.hosts.level >= FormatLevel::V4
-            && let Some(resource) =
-                self.addressed_resource(stanza).and_then(|index| self.resources.get_mut(index))
+        if let Some(resource) =
+            self.addressed_resource(stanza).and_then(|index| self.resources.get_mut(index))
         {
             let number = position(resource) + 1;
             announce(resource, number, effects);
@@ -287,7 +285,7 @@ impl User {
             let has_gap = *next > position + 1;
             let last = *last;
             // An announcement would hide the gap from the next owner.
-            let announces = !has_gap && self.hosts.level >= FormatLevel::V4;
+            let announces = !has_gap;
             for (number, stanza) in missed {
                 if announces && let Some(resource) = self.resources.get_mut(index) {
                     announce(resource, number, effects);

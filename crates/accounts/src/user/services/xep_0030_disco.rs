@@ -65,9 +65,7 @@ impl User {
         let identities =
             identities.map(|(category, kind)| DiscoIdentity { category, kind, lang: "", name: "" });
         let identities = identities.collect();
-        let extensions = of_host.iter().map(|feature| feature.account_extensions);
-        let extensions =
-            extensions.filter(|(level, _)| self.hosts.level >= *level).flat_map(|(_, features)| features);
+        let extensions = of_host.iter().flat_map(|feature| feature.account_extensions);
         let features = of_host.iter().flat_map(|feature| feature.account_features).chain(extensions).copied();
         let features = features
             .map(|feature| feature as &str)

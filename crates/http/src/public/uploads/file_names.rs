@@ -39,9 +39,6 @@ fn parse_note(note: &str) -> Option<(String, String)> {
 
 impl UploadManager {
     pub(super) async fn store_file_name(&self, file: &UploadedFile, name: &str) {
-        if !self.quotas.keeps_file_names() {
-            return;
-        }
         let note = format!("{}/{}", file_folder(file), URL_SAFE_NO_PAD.encode(shorten(name)));
         if let Err(error) = self.storage.create_note(note).await {
             tracing::error!(
@@ -53,9 +50,6 @@ impl UploadManager {
     }
 
     pub(super) async fn remove_file_name(&self, file: &UploadedFile) {
-        if !self.quotas.keeps_file_names() {
-            return;
-        }
         if let Err(error) = self.remove_notes_in(file_folder(file)).await {
             tracing::error!(
                 %error,

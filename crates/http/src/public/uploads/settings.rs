@@ -107,11 +107,6 @@ pub trait UploadQuotaSource: fmt::Debug + Send + Sync {
 
     /// The domains whose files expire.
     fn domains(&self) -> Vec<String>;
-
-    /// True if the names of files may be stored. An older release would not delete them with their files.
-    fn keeps_file_names(&self) -> bool {
-        false
-    }
 }
 
 /// The limits for the files of an account.

@@ -27,9 +27,8 @@ impl LdapSyncRound<'_> {
             return Ok(());
         }
         let mut groups = groups.to_vec();
-        let has_entries = self.context.has_group_identities();
         for group in &mut groups {
-            if !has_entries || group.id.as_ref().is_some_and(|id| id.len() > EXTERNAL_ID_BYTES_MAX) {
+            if group.id.as_ref().is_some_and(|id| id.len() > EXTERNAL_ID_BYTES_MAX) {
                 group.id = None;
             }
         }

@@ -117,7 +117,6 @@ mod tests {
             ExternalAccountState {
                 is_external: !words.contains("local"),
                 identity,
-                is_level_3: !words.contains("before"),
                 is_disabled: words.contains("banned") || words.contains("suspended"),
                 is_suspended: words.contains("suspended"),
             }
@@ -135,7 +134,6 @@ mod tests {
             (identity("2"), Some("1 jwt"), Some(LdapAccountChange::Link)),
             (identity("2"), Some("1 old"), disable(DisableReason::OtherIdentity)),
             (identity("1"), Some("1 old"), Some(LdapAccountChange::Link)),
-            (identity("1"), Some("1 old before the upgrade"), None),
             (Some(LdapUserStatus::Disabled), None, None),
             (Some(LdapUserStatus::Disabled), Some("local"), disable(DisableReason::Disabled)),
             (Some(LdapUserStatus::Disabled), Some("1 suspended"), None),

@@ -45,7 +45,6 @@ pub(in crate::providers) async fn sync_domains(
     provider_scope: &ProviderScope,
     ldap: &LdapProvider,
 ) -> Result<(), String> {
-    context.providers.require_format_level().map_err(|error| error.message)?;
     let hosts = context.hosts();
     let mut first_error = None;
     let served = hosts.domains.hosts_with(|profile| profile.has_provider).map(|served| served.host);

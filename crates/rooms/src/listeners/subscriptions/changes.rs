@@ -2,7 +2,7 @@
 
 use super::room::RoomMucSubView;
 use crate::room::{RoomLifecycle, RoomSubscriber};
-use stentor_engine::{EntityKey, FormatLevel, LogId};
+use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::{
     RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
@@ -35,13 +35,9 @@ pub(super) enum ChangeNotice {
 impl RoomMucSubView<'_> {
     /// Checks that the room can have this subscriber.
     pub(super) fn check_subscriber(&self, user: &BareJid) -> Result<(), StanzaError> {
-        let refused = |text: String| StanzaError::new(StanzaCondition::NotAllowed).with_text(text);
-        self.hosts()
-            .level
-            .require(FormatLevel::V3, "A subscription")
-            .map_err(|error| refused(error.to_string()))?;
         if user.local().is_none() || self.hosts().get(user.domain()).is_none() {
-            return Err(refused("Only accounts of this server can subscribe.".to_owned()));
+            let error = StanzaError::new(StanzaCondition::NotAllowed);
+            return Err(error.with_text("Only accounts of this server can subscribe."));
         }
         match self.all.all().len() < SUBSCRIBERS_MAX || self.all.all().contains_key(user) {
             true => Ok(()),
@@ -174,9 +170,6 @@ impl RoomMucSubView<'_> {
 
     /// Stores which scripts decide about access. Returns true if they have changed.
     fn record_scripts(&mut self) -> bool {
-        if self.hosts().level < FormatLevel::V4 {
-            return false;
-        }
         let scripts = self.hosts().scripts_for(ScriptHook::RoomEnter, self.jid().domain());
         let digests: Vec<_> = scripts.map(|script| script.digest.clone()).collect();
         if digests == self.progress.scripts {

@@ -3,7 +3,6 @@
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::RoomLifecycle;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::PendingMember;
 use stentor_entity_core::room_model::RoomAffiliation;
@@ -64,9 +63,7 @@ impl RoomMucSubView<'_> {
     }
 
     fn subscribes_members(&self) -> bool {
-        self.config().subscribes_members
-            && matches!(self.lifecycle(), RoomLifecycle::Open)
-            && self.hosts().level >= FormatLevel::V3
+        self.config().subscribes_members && matches!(self.lifecycle(), RoomLifecycle::Open)
     }
 
     /// Subscribes a member, after asking the scripts if there are any.

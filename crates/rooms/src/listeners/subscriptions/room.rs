@@ -47,10 +47,10 @@ pub(super) struct MucSubProgress {
     told: u64,
     /// True if the setting that subscribes members was applied to the members of that moment.
     pub has_members: bool,
-    /// The digests of the scripts that have admitted the subscribers. It needs format level 4.
+    /// The digests of the scripts that have admitted the subscribers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scripts: Vec<String>,
-    /// The last message before those scripts, until they have decided about all subscribers. It needs format level 4.
+    /// The last message before those scripts, until they have decided about all subscribers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked_after: Option<u64>,
 }

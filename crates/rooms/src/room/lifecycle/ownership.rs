@@ -6,9 +6,7 @@ use crate::room::requests::RoomRequest;
 use crate::room::rights::RoomActor;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, Now};
-use stentor_entity_core::room_model::{
-    NODE_FIELD, NODE_FIELD_LEVEL, RoomAffiliation, RoomConfig, RoomConfigField, default_config,
-};
+use stentor_entity_core::room_model::{RoomAffiliation, RoomConfig, RoomConfigField, default_config};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, SubmittedForm};
 use stentor_entity_core::stanza::xep_0045_status::{absent, with_codes};
@@ -32,9 +30,6 @@ impl Room {
     pub(crate) fn config_form(&self, from: &Jid) -> Result<IqResponse, StanzaError> {
         self.check_owner(from)?;
         let mut fields = self.config.fields();
-        if self.hosts.level < NODE_FIELD_LEVEL {
-            fields.retain(|field| field.name != NODE_FIELD);
-        }
         fields.extend(AFFILIATION_FIELDS.map(|(name, label, affiliation, _)| {
             let values = self.affiliations.list(affiliation).map(|(user, _)| user.to_string()).collect();
             RoomConfigField { name, kind: "jid-multi", label, values, options: &[] }
@@ -130,9 +125,6 @@ impl Room {
         effects: &mut Effects,
     ) {
         let before = std::mem::replace(&mut self.config, config);
-        if self.hosts.level < NODE_FIELD_LEVEL {
-            self.config.node_uri.clone_from(&before.node_uri);
-        }
         if before == self.config {
             return;
         }

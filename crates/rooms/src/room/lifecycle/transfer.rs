@@ -7,7 +7,7 @@ use stentor_engine::{Collection, Effects, Now};
 use stentor_entity_core::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::room_model::collection::ROOM;
-use stentor_entity_core::room_model::{AffiliationRecord, NODE_FIELD_LEVEL, RoomAffiliation, RoomConfig};
+use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
 use stentor_entity_core::transfer::{
     ImportNotes, ImportResult, ImportState, Importer, invalid_address, parse_message, stanza_text,
 };
@@ -44,15 +44,7 @@ impl Importer for Room {
         effects: &mut Effects,
     ) -> ImportResult {
         match piece {
-            TransferRecord::Settings { fields, .. } => {
-                self.config = RoomConfig::from_import(fields, notes);
-                if !self.config.node_uri.is_empty()
-                    && let Err(error) = self.hosts.level.require(NODE_FIELD_LEVEL, "The room's node")
-                {
-                    self.config.node_uri.clear();
-                    notes.push(error.to_string());
-                }
-            }
+            TransferRecord::Settings { fields, .. } => self.config = RoomConfig::from_import(fields, notes),
             TransferRecord::Message(message) => self.import_message(now, message, notes, effects)?,
             TransferRecord::Affiliation { jid, affiliation, nick, reason, .. } => {
                 let user = BareJid::parse(jid).map_err(invalid_address)?;

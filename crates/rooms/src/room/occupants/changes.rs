@@ -2,18 +2,18 @@
 //! room's member, or those whose accounts the member served. So each client that catches up is shown the changes of the
 //! last seconds once more (`readers/catch_up.rs`). Only in a cluster.
 //!
-//! A takeover can last longer, for example while the store is down. So from format level 4 on, the room also keeps
+//! A takeover can last longer, for example while the store is down. So the room also keeps
 //! older changes. Each has a *position*, which grows with each change and continues after a takeover. When changes stop
 //! being recent, the room reports the last of their positions to the accounts. After its own takeover, an account asks
 //! for the changes after that position.
 //!
 //! Positions count the milliseconds for which the room was loaded, from the time of its first change. So no two clocks
-//! are compared. Below format level 4, a position is the time of the wall clock.
+//! are compared. In records from before format level 4, a position is the time of the wall clock.
 
 use crate::room::{Room, RoomTimer};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, FormatLevel, Now, StoredRecord};
+use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::protocol::occupant_session::OccupantSignal;
 use stentor_entity_core::room_model::collection::{LEFT, ROOM};
 use stentor_entity_core::state::stored;
@@ -21,7 +21,7 @@ use stentor_xmpp::FullJid;
 
 /// Milliseconds for which a change is recent. A takeover usually takes less.
 const CHANGE_TTL: u64 = 20_000;
-/// Milliseconds by which the clocks of members may differ below format level 4, which has no [`CHANGING_RECORD`].
+/// Milliseconds by which the clocks of members may differ, for changes that have no [`CHANGING_RECORD`].
 const CLOCK_SKEW_MAX: u64 = 300_000;
 /// The number of older changes that are kept.
 const OLDER_MAX: usize = 1_000;
@@ -54,7 +54,7 @@ struct PresenceChange {
     monotonic: u64,
 }
 
-/// The [`REPORTED_RECORD`], and a record of [`LEFT`]. Below format level 4, the latter is empty.
+/// The [`REPORTED_RECORD`], and a record of [`LEFT`]. Those from before format level 4 are empty.
 #[derive(Serialize, Deserialize)]
 struct PositionRecord {
     v: u8,
@@ -75,14 +75,10 @@ impl RecentPresenceChanges {
 }
 
 impl Room {
-    fn keeps_older_changes(&self) -> bool {
-        self.hosts.is_clustered && self.hosts.level >= FormatLevel::V4
-    }
-
     /// The position for the changes of the current event.
     pub(crate) fn next_presence_position(&self, now: Now) -> u64 {
         match self.presence_changes.last {
-            Some(last) if self.keeps_older_changes() => {
+            Some(last) if self.hosts.is_clustered => {
                 last.position.saturating_add(now.monotonic.saturating_sub(last.monotonic).max(1))
             }
             _ => now.unix,
@@ -91,7 +87,7 @@ impl Room {
 
     /// The position after which a client that enters now may need changes. `None` if the room keeps no older ones.
     pub(super) fn reported_presence_position(&self) -> Option<u64> {
-        self.keeps_older_changes().then_some(self.presence_changes.reported)
+        self.hosts.is_clustered.then_some(self.presence_changes.reported)
     }
 
     /// The room was loaded. Restores the changes of clients that are in it, with the positions of their records, and
@@ -105,7 +101,7 @@ impl Room {
         if !is_marked {
             since = since.max(now.unix.saturating_sub(CLOCK_SKEW_MAX));
         }
-        let keeps_older = self.keeps_older_changes();
+        let keeps_older = self.hosts.is_clustered;
         let changes = &mut self.presence_changes;
         changes.last = (newest > 0).then_some(recovered(newest));
         for record in left {
@@ -137,15 +133,10 @@ impl Room {
     /// no other record of it.
     pub(crate) fn record_changes(&mut self, now: Now, changed: Vec<Box<str>>, effects: &mut Effects) {
         if self.hosts.is_clustered && !changed.is_empty() {
-            let keeps_older = self.keeps_older_changes();
             let change =
                 PresenceChange { position: self.next_presence_position(now), monotonic: now.monotonic };
             self.presence_changes.last = Some(change);
-            let departure = if keeps_older {
-                stored::encode(&PositionRecord { v: 1, at: change.position })
-            } else {
-                Vec::new()
-            };
+            let departure = stored::encode(&PositionRecord { v: 1, at: change.position });
             for nick in changed {
                 if self.occupants.get(&nick).is_none() {
                     effects.put(LEFT, nick.as_ref(), departure.clone());
@@ -153,7 +144,7 @@ impl Room {
                 self.presence_changes.older.remove(&nick);
                 self.presence_changes.at.insert(nick, change);
             }
-            if keeps_older && self.lifecycle.exists() && !self.presence_changes.is_marked {
+            if self.lifecycle.exists() && !self.presence_changes.is_marked {
                 self.presence_changes.is_marked = true;
                 effects.put(ROOM, CHANGING_RECORD, "");
             }
@@ -167,7 +158,7 @@ impl Room {
 
     /// Ends the time in which changes are recent, and forgets the oldest if there are too many.
     pub(crate) fn expire_changes(&mut self, now: Now, effects: &mut Effects) {
-        let older_max = if self.keeps_older_changes() && !self.occupants.is_empty() { OLDER_MAX } else { 0 };
+        let older_max = if self.hosts.is_clustered && !self.occupants.is_empty() { OLDER_MAX } else { 0 };
         let changes = &mut self.presence_changes;
         changes.is_timer_set = false;
         let reported_before = changes.reported;

@@ -4,7 +4,7 @@
 
 use crate::room::Room;
 use std::collections::VecDeque;
-use stentor_engine::{Effects, FormatLevel};
+use stentor_engine::Effects;
 use stentor_entity_core::protocol::rooms::add_author;
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::state::lazy_box::ConstEmpty;
@@ -50,9 +50,7 @@ impl Room {
         let number = self.relayed_iqs.last;
         let mut relayed_iq = stanza.clone().with_from(requester).with_to(&target);
         relayed_iq.set_id(Some(&format!("{ID_PREFIX}{number}")));
-        // Below level 4, an account might deliver the real address to its client.
-        if self.hosts.level >= FormatLevel::V4
-            && !target.is_bare()
+        if !target.is_bare()
             && let Some(author) = stanza.from()
         {
             add_author(&mut relayed_iq, author, &self.hosts);

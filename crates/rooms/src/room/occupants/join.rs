@@ -250,7 +250,7 @@ impl Room {
                     own_codes,
                     id: request.id(),
                     joining_client: Some(&client),
-                    history_after: history.after,
+                    history_after: Some(history.after),
                     ..PresenceDetails::default()
                 };
                 self.send_self_presence_to(
@@ -302,7 +302,7 @@ impl Room {
             own_codes: &codes,
             id: stanza.id(),
             joining_client: Some(from),
-            history_after: history.after,
+            history_after: Some(history.after),
             ..PresenceDetails::default()
         };
         if let Some(occupant) = self.occupants.get(address.resource()) {

@@ -5,7 +5,7 @@
 
 use crate::room::messages::HistoryRequest;
 use crate::room::{Room, RoomFact};
-use stentor_engine::{Effects, FormatLevel, LogId, Now};
+use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::protocol::occupant_session::OccupantSignal;
 use stentor_entity_core::stanza::xep_0203_delay;
 use stentor_xml::ElementBuilder;
@@ -14,8 +14,8 @@ use stentor_xmpp::{FullJid, Stanza, ns};
 /// The history for one entering client.
 pub(super) struct JoinHistory {
     messages: Vec<(LogId, Stanza)>,
-    /// The position before the first message. `None` below format level 4, where accounts do not track the history.
-    pub after: Option<LogId>,
+    /// The position before the first message.
+    pub after: LogId,
 }
 
 impl Room {
@@ -31,7 +31,7 @@ impl Room {
         }
         let messages = self.history.select(wanted, self.config.history_max, &self.jid);
         let after = messages.first().map_or(self.last_message, |(id, _)| LogId(id.0.saturating_sub(1)));
-        JoinHistory { messages, after: (self.hosts.level >= FormatLevel::V4).then_some(after) }
+        JoinHistory { messages, after }
     }
 
     /// Shows a client the history and the subject. Live messages follow.
@@ -44,24 +44,20 @@ impl Room {
     ) {
         let has_session = self.occupants.session_of(client).is_some_and(|session| session.id != 0);
         let start = self.ids.encode(self.last_message);
-        let mut position = history.after.map(|after| self.ids.encode(after));
+        let mut after = self.ids.encode(history.after);
         for (id, mut message) in history.messages {
-            match &mut position {
-                Some(after) if has_session => {
-                    let id = self.ids.encode(id);
-                    OccupantSignal::Message { after, id: Some(&id) }.add_to(&mut message);
-                    *after = id;
-                }
-                None if has_session => {
-                    OccupantSignal::Message { after: &start, id: None }.add_to(&mut message)
-                }
-                _ => self.mark_if_in_flight(client, id, &mut message),
+            if has_session {
+                let id = self.ids.encode(id);
+                OccupantSignal::Message { after: &after, id: Some(&id) }.add_to(&mut message);
+                after = id;
+            } else {
+                self.mark_if_in_flight(client, id, &mut message);
             }
             self.send_to(&message, client, effects);
         }
         let mut subject = self.subject_message();
-        if has_session && let Some(after) = &position {
-            OccupantSignal::HistoryEnd { after, id: Some(&start) }.add_to(&mut subject);
+        if has_session {
+            OccupantSignal::HistoryEnd { after: &after, id: Some(&start) }.add_to(&mut subject);
         }
         self.send_to(&subject, client, effects);
         self.record_join_sent(client, effects);

@@ -3,11 +3,11 @@
 //!
 //! The response waits in the entity of the client's domain, which stores nothing. So the room stores the request until a
 //! [receipt](super::unconfirmed) covers the response. If that entity or the room is lost before, the client gets the
-//! whole response again, as if it had repeated its request (XEP-0045 17.3). That needs format level 4.
+//! whole response again, as if it had repeated its request (XEP-0045 17.3).
 
 use super::lists::{AfterListAction, OccupantListTransfer};
 use crate::room::Room;
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now, StoredRecord};
+use stentor_engine::{Effects, EntityKey, Now, StoredRecord};
 use stentor_entity_core::room_model::collection::ENTERING;
 use stentor_xmpp::{FullJid, Stanza};
 
@@ -61,9 +61,6 @@ impl Room {
             return;
         };
         let Some(domain @ EntityKey::Domain(_)) = self.hosts.entity_of(&list.client.to_jid()) else { return };
-        if self.hosts.level < FormatLevel::V4 {
-            return;
-        }
         effects.put(ENTERING, record_name(&list.client), request.to_bytes());
         self.unconfirmed.await_receipt(domain.clone());
         let response = if self.is_resending_join(&list.client) {

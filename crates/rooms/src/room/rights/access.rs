@@ -10,7 +10,7 @@ use crate::room::occupants::PresenceDetails;
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact};
 use std::sync::Arc;
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, InjectedBugs, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, InjectedBugs, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::ClaimsRequest;
 use stentor_entity_core::room_model::{JoinTerms, RoomAffiliation};
@@ -174,11 +174,9 @@ impl Room {
             || sender.to_full().is_some_and(|client| self.occupant_lists.is_admitted(&client))
     }
 
-    /// True if scripts decide about access, and accounts understand [`Self::request_claims`].
+    /// True if scripts decide about access, and so need [`Self::request_claims`].
     pub(crate) fn needs_claims(&self) -> bool {
-        self.hosts.level >= FormatLevel::V4
-            && self.lifecycle.exists()
-            && self.hosts.has_hook(ScriptHook::RoomEnter, self.jid.domain())
+        self.lifecycle.exists() && self.hosts.has_hook(ScriptHook::RoomEnter, self.jid.domain())
     }
 
     /// Prepares a decision about a person who has sent no request. The room gets a message from that person's bare
@@ -200,7 +198,6 @@ impl Room {
         let names = [HostRules::ALL, HostRules::LISTS, hosts.host_of_source(self.jid.domain())];
         names.into_iter().any(|name| identity(hosts, name) != identity(&self.hosts, name))
             || !Arc::ptr_eq(&hosts.scripts, &self.hosts.scripts)
-            || hosts.level != self.hosts.level
     }
 
     /// Removes the participants whom the rules of the server exclude. It runs before the first event after a change.

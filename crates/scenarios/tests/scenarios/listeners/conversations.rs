@@ -1,6 +1,6 @@
 //! The list of chats: by XEP-0430, in MongooseIM's form, and for the API.
 
-use stentor_engine::{Collection, CommandReply, EntityCommand, FormatLevel, LogId};
+use stentor_engine::{Collection, CommandReply, EntityCommand, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::transfer;
@@ -396,13 +396,9 @@ fn list_is_private_and_ends_with_its_account() {
 }
 
 #[test]
-fn list_needs_an_archive_and_level_3() {
+fn list_needs_an_archive() {
     let mut scenario = Scenario::online(&[ALICE]);
     assert!(inbox(&mut scenario, "").1.contains("needs a message archive"));
-    let mut scenario = Scenario::archiving();
-    scenario.hosts_mut().level = FormatLevel::V2;
-    scenario.come_online(&[ALICE]);
-    assert!(inbox(&mut scenario, "").1.contains("needs format level 3"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 mod identities;
 
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
-use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::groups::{
     self, GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember, StoredGroup, account_created_at,
@@ -419,11 +419,9 @@ fn room_and_bookmark_follow_the_group() {
 #[test]
 fn destroyed_room_is_recreated_with_all_members() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
-    scenario.hosts_mut().level = FormatLevel::V2;
     sets(&mut scenario, "sales", true, &[ANNA]);
     operator_request(&mut scenario, "owner", "<destroy/>");
-    // At this format level the room cannot send the group a request, so it waits for the group's next change.
-    assert!(!enters(&mut scenario, ANNA) && stored(&scenario, "sales").head.created.is_none());
+    assert!(enters(&mut scenario, ANNA));
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
     assert!(enters(&mut scenario, ANNA) && enters(&mut scenario, BERT));
 }

@@ -1,7 +1,7 @@
 //! The chat list, push notifications and webhooks agree on what counts, and notifications end with a device's access.
 
 use super::push::{DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{CheckReset, CreateReset, DisableAccount, EnableAccount};
@@ -209,12 +209,17 @@ fn declined_invitation_is_read() {
 fn private_messages_from_before_level_4_stay_in_the_list() {
     let mut scenario = new_scenario();
     joins(&mut scenario, DESKTOP, "juliet");
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.reconfigures();
     writes(&mut scenario, ROMEO, &format!("{ROOM}/juliet"), "psst", "");
+    let occupant = format!("{ROOM}/romeo");
+    assert_eq!(chats(&mut scenario), [format!("{occupant} 1 psst")]);
+    for collection in ["chats", "latest"] {
+        scenario.rewrites_records(&stentor_scenarios::key(DESKTOP), collection, |key, value| {
+            *key = key.replace(&occupant, ROOM);
+            value["with"] = ROOM.into();
+            true
+        });
+    }
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 psst")]);
-    scenario.hosts_mut().level = FormatLevel::V4;
-    scenario.reconfigures();
     invites_juliet(&mut scenario);
     assert_eq!(
         chats(&mut scenario),

@@ -1,8 +1,8 @@
 //! A phone seems connected, and does not acknowledge a message. It is woken even if its account is lost meanwhile.
 
-use super::push::{self, DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
+use super::push::{self, DESKTOP, DONE, PHONE, ROMEO, SERVICE, pushes};
 use super::sleeping;
-use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_scenarios::Scenario;
 
@@ -135,16 +135,4 @@ fn waiting_for_acknowledgements_adds_no_commit() {
         scenario.batches - before
     };
     assert_eq!(commits(true), commits(false));
-}
-
-#[test]
-fn undecided_messages_are_not_stored_below_level_4() {
-    let mut scenario = Scenario::new();
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.come_online(&[PHONE, ROMEO, SERVICE]);
-    scenario.enables_sm(PHONE, true);
-    scenario.sends(PHONE, ENABLE);
-    push::says(&mut scenario, "1", "<body>hi</body>");
-    assert_eq!(scenario.records(JULIET, SUSPENDED), 0);
-    assert_eq!(pushes_after_a_while(&mut scenario).len(), 1);
 }

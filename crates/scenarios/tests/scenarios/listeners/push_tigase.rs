@@ -8,7 +8,7 @@ use aes_gcm::{Aes128Gcm, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::transfer;
 use stentor_scenarios::Scenario;
 use stentor_transfer::{ImportBatch, TransferRecord};
@@ -174,13 +174,9 @@ fn unusable_extension_is_refused() {
 }
 
 #[test]
-fn extensions_are_announced_from_level_4() {
-    for (level, expected) in [(FormatLevel::V3, 0), (FormatLevel::V4, 7)] {
-        let mut scenario = Scenario::new();
-        scenario.hosts_mut().level = level;
-        scenario.come_online(&[PHONE]);
-        let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
-        scenario.sends(PHONE, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
-        assert_eq!(scenario.take(PHONE).concat().matches("tigase:push:").count(), expected);
-    }
+fn extensions_are_announced() {
+    let mut scenario = Scenario::online(&[PHONE]);
+    let query = "<query xmlns='http://jabber.org/protocol/disco#info'/>";
+    scenario.sends(PHONE, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
+    assert_eq!(scenario.take(PHONE).concat().matches("tigase:push:").count(), 7);
 }

@@ -1,7 +1,7 @@
 //! The hooks of accounts, with scripts that are written in Rust.
 
 use serde_json::{Value, json};
-use stentor_engine::{CommandReply, EntityCommand, EntityEvent, FormatLevel, RequestId};
+use stentor_engine::{CommandReply, EntityCommand, EntityEvent, RequestId};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::trace::{TraceCommand, TraceView, merge};
 use stentor_entity_core::protocol::InternalElement;
@@ -332,14 +332,10 @@ fn accounts_of_a_host_share_a_counter() {
 }
 
 #[test]
-fn counter_of_the_host_works_in_rooms_and_needs_level_4() {
+fn counter_of_the_host_works_in_rooms() {
     let mut scenario = with_script(ScriptHook::RoomMessage, two_an_hour);
     writes(&mut scenario, BOB, ROOM, "groupchat", "one");
     scenario.assert_received(BOB, &["…<body>one…"]);
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.reconfigures();
-    writes(&mut scenario, BOB, ROOM, "groupchat", "two");
-    scenario.assert_received(BOB, &["…<internal-server-error…"]);
 }
 
 #[test]

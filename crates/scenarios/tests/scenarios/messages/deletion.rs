@@ -1,6 +1,6 @@
 //! A person deletes one chat or one message from their own archive.
 
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{CommandReply, EntityCommand, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 use stentor_scenarios::Scenario;
@@ -213,9 +213,6 @@ fn unclear_request_deletes_nothing() {
     let purge = "<purge xmlns='http://metronome.im/protocol/mam-purge'><jid>bob@b.example</jid></purge>";
     scenario.sends(BOB, &format!("<iq type='set' id='q' to='alice@a.example'>{purge}</iq>"));
     scenario.assert_received(BOB, &["…<service-unavailable…"]);
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.reconfigures();
-    assert!(purges(&mut scenario, "<jid>bob@b.example</jid>").contains("needs format level 4"));
     assert_eq!(texts(&requests(&mut scenario, ALICE, ARCHIVE)), ["b1"]);
 }
 

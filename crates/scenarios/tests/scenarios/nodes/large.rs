@@ -1,7 +1,7 @@
 //! Nodes with so many subscribers that relays notify most of them.
 
 use super::*;
-use stentor_engine::{Collection, CommandReply, EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{Collection, CommandReply, EntityCommand, EntityKey};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::DisableAccount;
 use stentor_entity_core::{DomainState, RemovalStep, UserLimits, erasure};
@@ -199,20 +199,6 @@ fn unsubscription_waits_for_earlier_items() {
 }
 
 #[test]
-fn unsubscription_takes_effect_at_once_below_level_4() {
-    let mut scenario = online_scenario();
-    scenario.hosts_mut().level = FormatLevel::V3;
-    let mut scenario = with_small_relay(scenario);
-    scenario.unreachable = Some(stentor_scenarios::key(HORATIO));
-    publishes_all(&mut scenario, "ab");
-    unsubscribes(&mut scenario, FRANCISCO);
-    scenario.unreachable = None;
-    scenario.advance_time(20);
-    assert_eq!(items(&mut scenario, HORATIO), "ab");
-    assert!(!scenario.take(FRANCISCO).concat().contains("<item id='b'"));
-}
-
-#[test]
 fn last_item_does_not_overtake_earlier_ones() {
     // The notifications wait in the node's outbox, in the relay's round, and in the relay's backlog.
     for (is_large, seconds, expected) in [(false, 0, "abb"), (true, 0, "abb"), (true, 20, "ab")] {
@@ -278,22 +264,6 @@ fn full_backlog_drops_the_oldest_and_reports_the_gap() {
 }
 
 #[test]
-fn relay_stores_no_backlog_below_its_format_level() {
-    let mut scenario = online_scenario();
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.reconfigures();
-    let mut scenario = with_small_relay(scenario);
-    scenario.unreachable = Some(stentor_scenarios::key(HORATIO));
-    publishes_all(&mut scenario, "ab");
-    scenario.advance_time(60);
-    assert_eq!(scenario.log_of(&relay()), [""; 0]);
-    assert!(scenario.limits_reached.concat().contains("because the account does not respond"));
-    scenario.unreachable = None;
-    scenario.advance_time(10);
-    assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["ab", "ab"]);
-}
-
-#[test]
 fn disabled_or_removed_subscriber_does_not_block_relay() {
     const ANNA: &str = "anna@t.example/x";
     let endings: [fn(&mut Scenario); 3] = [
@@ -327,16 +297,6 @@ fn disabled_or_removed_subscriber_does_not_block_relay() {
             [""; 0]
         );
     }
-}
-
-#[test]
-fn relays_wait_for_the_format_level() {
-    let mut scenario = online_scenario();
-    scenario.hosts_mut().level = FormatLevel::V2;
-    scenario.reconfigures();
-    let mut scenario = large(scenario, "headline");
-    publishes(&mut scenario, HAMLET, "a", "a");
-    assert_eq!((relayed(&scenario), &*items(&mut scenario, FRANCISCO)), (0, "a"));
 }
 
 #[test]

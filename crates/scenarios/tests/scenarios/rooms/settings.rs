@@ -2,7 +2,6 @@
 
 use super::{A, B, C, R, join, refused, room};
 use std::collections::BTreeMap;
-use stentor_engine::FormatLevel;
 use stentor_scenarios::Scenario;
 use stentor_xml::Element;
 
@@ -42,22 +41,18 @@ fn disco_lists_occupant_permissions() {
     }
 }
 
-/// XEP-0503: a room names its space. The previous release would drop that setting.
+/// XEP-0503: a room names its space.
 #[test]
-fn room_names_its_node_from_level_4() {
+fn room_names_its_node() {
     let uri = "xmpp:spaces.a.example?;node=club";
-    for (level, has_field) in [(FormatLevel::V3, false), (FormatLevel::V4, true)] {
-        let mut scenario = Scenario::new();
-        scenario.hosts_mut().level = level;
-        scenario.come_online(&[A]);
-        scenario.sends(A, &join("ann"));
-        super::configures(&mut scenario, A, &[("pubsub", uri)]);
-        assert_eq!(form(&mut scenario).contains_key("muc#roomconfig_pubsub"), has_field);
-        scenario.sends(A, &super::discovers_room());
-        let info = scenario.take(A).concat();
-        for name in ["roomconfig", "roominfo"] {
-            assert_eq!(info.contains(&format!("muc#{name}_pubsub'><value>{uri}<")), has_field, "{info}");
-        }
+    let mut scenario = Scenario::online(&[A]);
+    scenario.sends(A, &join("ann"));
+    super::configures(&mut scenario, A, &[("pubsub", uri)]);
+    assert!(form(&mut scenario).contains_key("muc#roomconfig_pubsub"));
+    scenario.sends(A, &super::discovers_room());
+    let info = scenario.take(A).concat();
+    for name in ["roomconfig", "roominfo"] {
+        assert!(info.contains(&format!("muc#{name}_pubsub'><value>{uri}<")), "{info}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! MucSub: people get a room's messages without being in it.
 
 use super::{A, B, C, R, administers, configures, join, said, says};
-use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::transfer;
 use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, key, webhook};
@@ -124,10 +124,6 @@ fn subscription_is_authorized_like_a_join() {
     scenario.assert_received(C, &["…<conflict …"]);
     scenario.sends(A, &request("nick='far' jid='far@far.example'", &["messages"]));
     scenario.assert_received(A, &["…<not-allowed …Only accounts of this server…"]);
-    scenario.hosts_mut().level = FormatLevel::V2;
-    scenario.reconfigures();
-    scenario.sends(C, &request("nick='x'", &["messages"]));
-    scenario.assert_received(C, &["…<not-allowed …upgrade…"]);
 }
 
 #[test]
@@ -364,14 +360,12 @@ fn ended_subscription_delivers_no_later_message() {
     check(&[], destroy, "");
 }
 
-/// While Bob has no available client, he is kicked and subscribes again twice.
-fn subscribed_with_gaps(level: FormatLevel) -> Scenario {
+/// While Bob has no available client, he is kicked and subscribes again so many times.
+fn subscribed_with_gaps(gaps: usize) -> Scenario {
     let mut scenario = new_scenario();
-    scenario.hosts_mut().level = level;
-    scenario.reconfigures();
     scenario.sends(B, "<presence type='unavailable'/>");
-    for text in ["1", "2"] {
-        speaks(&mut scenario, &[text]);
+    for number in 1..=gaps {
+        speaks(&mut scenario, &[&number.to_string()]);
         administers(&mut scenario, A, "set", "<item nick='bob' role='none'/>");
         speaks(&mut scenario, &["secret"]);
         scenario.sends(B, &request("nick='bob'", &["messages"]));
@@ -381,7 +375,7 @@ fn subscribed_with_gaps(level: FormatLevel) -> Scenario {
 
 #[test]
 fn renewed_subscription_skips_the_messages_in_between() {
-    let mut scenario = subscribed_with_gaps(FormatLevel::V4);
+    let mut scenario = subscribed_with_gaps(2);
     assert!(!chats(&mut scenario).concat().contains("secret"));
     speaks(&mut scenario, &["3"]);
     assert_eq!(chats(&mut scenario), [format!("{R} 3 1")]);
@@ -413,12 +407,12 @@ fn notice_does_not_overtake_the_end_of_an_earlier_subscription() {
 }
 
 #[test]
-fn renewed_subscription_at_level_3_reports_undelivered_messages() {
-    let mut scenario = subscribed_with_gaps(FormatLevel::V3);
-    speaks(&mut scenario, &["3"]);
+fn subscription_with_too_many_gaps_reports_undelivered_messages() {
+    let mut scenario = subscribed_with_gaps(101);
+    speaks(&mut scenario, &["last"]);
     scenario.sends(B, "<presence/>");
     let got = texts(&mut scenario, B);
-    assert!(got.contains("[3]") && !got.contains("secret"), "{got}");
+    assert!(got.contains("[2]") && !got.contains("secret"), "{got}");
     assert!(scenario.limits_reached.concat().contains("were not delivered"));
 }
 

@@ -2,7 +2,7 @@
 
 use super::catching_up::{account_is_lost, passes_unreachable, sends_undelivered};
 use super::{A, B, C, R, configures, entered, join, said, says};
-use stentor_engine::{EntityEvent, EntityKey, FormatLevel};
+use stentor_engine::{EntityEvent, EntityKey};
 use stentor_scenarios::{Scenario, bare, key};
 use stentor_xmpp::{Stanza, StanzaCondition};
 
@@ -138,20 +138,6 @@ fn history_is_completed_whichever_stanzas_are_lost() {
         scenario.sends(A, &says("4"));
         scenario.assert_received(B, &[&said(B, "ann", "4")]);
     }
-}
-
-#[test]
-fn join_response_has_no_new_signals_below_their_format_level() {
-    let mut scenario = new_scenario();
-    scenario.hosts_mut().level = FormatLevel::V3;
-    scenario.reconfigures();
-    scenario.cut_off = Some((key(B), Vec::new()));
-    scenario.sends(B, &join("bob"));
-    for stanza in scenario.cut_off.take().unwrap().1 {
-        assert!(!String::from_utf8_lossy(&stanza.to_bytes()).contains("history"));
-        scenario.dispatch(key(B), EntityEvent::Relay(stanza));
-    }
-    assert_eq!(texts(&mut scenario, B), "123.");
 }
 
 /// Bob is in the room with Alice. Then Carol enters, and Alice leaves, but Bob's account gets neither.

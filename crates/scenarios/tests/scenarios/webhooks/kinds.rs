@@ -3,7 +3,7 @@
 use super::*;
 use serde_json::json;
 use std::collections::BTreeSet;
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::webhooks::Webhook;
 use stentor_entity_core::{DomainState, RemovalStep, erasure, transfer};
 use stentor_transfer::{ImportBatch, ImportProgress, TransferMessage, TransferOwner, TransferRecord};
@@ -244,11 +244,6 @@ fn message_without_webhook_costs_the_same() {
     let others =
         [webhook(HOOK, &[WebhookEventKind::AccountCreated, WebhookEventKind::RoomMessage]), elsewhere];
     assert!(cost(|scenario| scenario.has_webhooks(&others)) == without, "webhooks for other events");
-    let unfinished_upgrade = |scenario: &mut Scenario| {
-        scenario.hosts_mut().level = FormatLevel::V1;
-        scenario.has_webhooks(&[webhook(HOOK, &all_kinds())]);
-    };
-    assert!(cost(unfinished_upgrade) == without, "the format level 1");
     // One more write set per event, at its queue. The rest settle the events and record that Romeo has watched entries.
     let with =
         cost(|scenario| scenario.has_webhooks(&[webhook(HOOK, &[WebhookEventKind::MessageOffline])])).0;

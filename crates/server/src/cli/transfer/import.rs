@@ -10,10 +10,8 @@ use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::DomainInput;
 use stentor_admin::limits::CONTROL_CONNECTIONS_MAX;
-use stentor_admin::operations::upgrade;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::transfer::owner_key;
-use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, MigrationError};
+use stentor_import::{ImportOptions, ImportSource, ImportSpool, MigrationError};
 use stentor_transfer::TransferOwner;
 
 use super::domains::SourceDomains;
@@ -21,7 +19,7 @@ use super::groups::PendingGroups;
 use super::owner::ImportRun;
 use super::postgres::PostgresSource;
 use super::renewal::{IN_USE, ServerImportHistory};
-use super::server::{ProgressTicker, TransferAbortError, call};
+use super::server::{ProgressTicker, TransferAbortError};
 use super::summary::TransferSummary;
 
 /// The number of owners imported concurrently. Each has a thread and a connection. Some connections remain free for
@@ -96,21 +94,14 @@ fn import(
     cli_session: &CliSession,
 ) -> Result<TransferSummary, TransferAbortError> {
     let sources = arguments.sources.iter().map(|path| source(path)).collect::<Result<_, _>>()?;
-    let level = call(cli_session, &upgrade::Status {})?.level;
-    let is_renewable = level >= FormatLevel::V3.number();
     let options = ImportOptions {
         uploads: arguments.uploads.clone(),
         domain: arguments.domain.as_ref().map(ToString::to_string),
-        skips_logouts: !is_renewable,
-        skips_subscribers: level < FormatLevel::V4.number(),
-        skips_chats: level < FormatLevel::V4.number(),
-        skips_push_extensions: level < FormatLevel::V4.number(),
     };
     let ticker = ProgressTicker::new(cli_session.output);
     let server = ServerImportHistory(cli_session);
-    let import_history = is_renewable.then_some::<&dyn ImportHistory>(&server);
     let progress = |count| ticker.tick(|| format!("read {}", plural(count, "record")));
-    let (spool, report) = stentor_import::read(sources, &options, import_history, &progress)?;
+    let (spool, report) = stentor_import::read(sources, &options, Some(&server), &progress)?;
     if !arguments.dry_run {
         report.check_damage()?;
     }
@@ -118,7 +109,7 @@ fn import(
     let mut summary = TransferSummary { report, ..TransferSummary::default() };
     let domains = domains(&spool, arguments, cli_session, &mut summary)?;
     let spool = Mutex::new(spool);
-    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run, level);
+    let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run);
     let pending_groups = PendingGroups::default();
     let done = for_each_owner(&spool, |owner| {
         let Some(domain) = domains.for_owner(owner) else { return Ok(()) };
@@ -134,14 +125,7 @@ fn import(
         ..cli_error
     })?;
     let summary = run.into_summary();
-    let mut notes = domains.notes(summary.report.counts.contains_key("files"));
-    if !is_renewable {
-        notes.push(
-            "A second run can import changes only if you run `stentor cluster upgrade finish` \
-                 before the first run."
-                .to_owned(),
-        );
-    }
+    let notes = domains.notes(summary.report.counts.contains_key("files"));
     Ok(TransferSummary { settings: domains.missing_settings(), notes, ..summary })
 }
 

@@ -14,7 +14,6 @@ use base64::engine::general_purpose::STANDARD;
 use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::operations::transfer;
 use stentor_admin::{AdminContext, ControlErrorKind};
-use stentor_engine::FormatLevel;
 use stentor_entities::DryRun;
 use stentor_entity_core::transfer::{ImportWarning, owner_key};
 use stentor_import::{ImportSpool, MigrationReport, OwnerImportPlan};
@@ -33,8 +32,6 @@ pub(super) struct ImportRun<'a> {
     cli_session: &'a CliSession,
     spool: &'a Mutex<ImportSpool>,
     is_dry_run: bool,
-    /// The number of the server's format level. It decides which data the server can store for a second run.
-    level: u16,
     is_audited: AtomicBool,
     summary: Mutex<TransferSummary>,
     /// Held while a file is sent, since the server takes one at a time.
@@ -55,11 +52,8 @@ fn concurrent_change_failure(owner: &TransferOwner) -> CliError {
 
 /// Returns the manifest of what the server has after this run. Without an archive the server lacks the messages, so
 /// the next run reads everything again.
-fn imported_contents(plan: &OwnerImportPlan<'_>, domain: &SourceDomain, level: u16) -> ImportManifest {
+fn imported_contents(plan: &OwnerImportPlan<'_>, domain: &SourceDomain) -> ImportManifest {
     let mut manifest = plan.contents.clone();
-    if level < FormatLevel::V4.number() {
-        manifest.offline = None;
-    }
     if let Some(known) = plan.known.as_ref().filter(|known| known.is_used) {
         let messages = manifest.digests.remove_entry(&TransferRecordKind::Messages);
         manifest.digests.clone_from(&known.contents.digests);
@@ -83,13 +77,11 @@ impl<'a> ImportRun<'a> {
         spool: &'a Mutex<ImportSpool>,
         summary: TransferSummary,
         is_dry_run: bool,
-        level: u16,
     ) -> Self {
         Self {
             cli_session,
             spool,
             is_dry_run,
-            level,
             is_audited: AtomicBool::new(is_dry_run),
             summary: Mutex::new(summary),
             upload_lock: Mutex::default(),
@@ -195,12 +187,10 @@ impl<'a> ImportRun<'a> {
         let has_password =
             plan.credentials.as_ref().is_some_and(|credentials| credentials.password.is_some());
         let can_forward_json = import.is_none() && !matches!(owner, TransferOwner::Group(_));
-        let is_renewable = self.level >= FormatLevel::V3.number();
         while let Some(mut written) = plan.next_batch()? {
             advance(written.size());
             let is_last = written.batch.is_last;
-            written.batch.contents =
-                (is_last && is_renewable).then(|| imported_contents(plan, domain, self.level));
+            written.batch.contents = is_last.then(|| imported_contents(plan, domain));
             let json = (can_forward_json && !(is_last && has_password)).then(|| written.to_json());
             if json.is_none() {
                 written.complete()?;

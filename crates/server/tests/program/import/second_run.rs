@@ -1,7 +1,6 @@
 //! A second run of `stentor import` imports the changes at the old server.
 
 use super::*;
-use crate::released::on_data_of;
 
 const RECEIVED: &str = r#"from = "romeo@example.org/a""#;
 
@@ -413,24 +412,6 @@ fn other_domains_are_left_alone() {
     let report = import([juliet, "example%2enet/accounts/friar.dat"], &["--skip", "Example.NET"]);
     assert_eq!(names(&report, "changed", "disabled here"), &json!(["romeo@example.org"]));
     assert!(server.run_json(&["user", "show", "paris@example.net"])["disabled"].is_null());
-}
-
-#[test]
-fn level_2_stores_nothing_for_a_second_run() {
-    let (server, _receiver) = on_data_of("f7c30a5");
-    let import = |text: &str| {
-        run(
-            &server,
-            "import",
-            &[],
-            &folder_with(&server, &[("example%2eorg/accounts/moved.dat", password(text))]),
-        )
-    };
-    assert!(import("first")["notes"].to_string().contains("upgrade finish"));
-    server.run_json(&["cluster", "upgrade", "finish"]);
-    assert_eq!(import("first")["imported_before"], 1);
-    assert_eq!(names(&import("second"), "left_out", "exists here"), &json!(["moved@example.org"]));
-    assert!(known(&server.kill_and_restart()).is_empty());
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! Logins by signed tokens.
 
-use std::path::Path;
-
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 
@@ -280,18 +278,6 @@ fn domains_of_a_profile_share_no_tokens() {
     for token in [token_for("juliet@a.example"), token_for("juliet")] {
         assert_contains(&plain(&server, "juliet@b.example", &token).1, "not-authorized");
     }
-    stop(server);
-}
-
-#[test]
-fn provider_waits_for_the_format_level() {
-    let old = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden/2da2d77/fjall.tar.gz");
-    let server = CheckedServer::start(&[]).kill_and_unpack(&old);
-    configure(&server, BY_SECRET, "");
-    assert_contains(&plain(&server, "new@example.net", &token_for("new")).1, TRY_LATER);
-    assert_contains(&run(&server, "check login new@example.net").unwrap_err(), "cluster upgrade finish");
-    run(&server, "cluster upgrade finish").unwrap();
-    assert_contains(&plain(&server, "new@example.net", &token_for("new")).1, "<success");
     stop(server);
 }
 

@@ -20,7 +20,7 @@ const ENTRIES: u64 = 5;
 fn full_memtable_is_sealed_without_the_worker() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::builder(folder.path()).worker_threads_unchecked(0).open().unwrap();
-    let open_database = OpenDatabase::from_database(database, FormatLevel::NEWEST).unwrap();
+    let open_database = OpenDatabase::from_database(database).unwrap();
     for key in 0..10 {
         open_database.commit(&[RowChanges::from([(vec![key], Some(vec![key; 8 << 20]))])]).unwrap();
     }
@@ -284,23 +284,20 @@ fn commits_continue_after_a_failed_merge() {
 }
 
 #[test]
-fn merged_tables_are_compressed_from_level_3_on() {
-    for level in [FormatLevel::V2, FormatLevel::V3] {
-        let folder = tempfile::tempdir().unwrap();
-        StoreDirectory::open(folder.path(), "fjall").unwrap().format().set_level(level).unwrap();
-        let mut store = open(folder.path());
-        for id in 1..=ENTRIES {
-            append(&mut store, "b", id);
-        }
-        flush(&store.table);
-        store.table.opened().as_ref().unwrap().rows.major_compact().unwrap();
-        drop(store);
-        fs::write(folder.path().join("rows/0.jnl"), "").unwrap();
-        // Opening deletes the table from before the merge.
-        drop(open(folder.path()));
-        let table = salvage::tables(&folder.path().join("rows")).unwrap().remove(0);
-        assert_eq!(fs::metadata(&table).unwrap().len() < 10_000, level == FormatLevel::V3);
-        flip(&table, |bytes| position(bytes, b"b-3-x"));
-        assert_eq!(ids(&open(folder.path()), "b"), [1, 2, 4, 5]);
+fn merged_tables_are_compressed() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = open(folder.path());
+    for id in 1..=ENTRIES {
+        append(&mut store, "b", id);
     }
+    flush(&store.table);
+    store.table.opened().as_ref().unwrap().rows.major_compact().unwrap();
+    drop(store);
+    fs::write(folder.path().join("rows/0.jnl"), "").unwrap();
+    // Opening deletes the table from before the merge.
+    drop(open(folder.path()));
+    let table = salvage::tables(&folder.path().join("rows")).unwrap().remove(0);
+    assert!(fs::metadata(&table).unwrap().len() < 10_000);
+    flip(&table, |bytes| position(bytes, b"b-3-x"));
+    assert_eq!(ids(&open(folder.path()), "b"), [1, 2, 4, 5]);
 }

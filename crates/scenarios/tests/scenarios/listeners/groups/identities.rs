@@ -40,12 +40,15 @@ fn removal_of_a_group_member_from_the_room_is_refused() {
         (ANNA, format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{item}</query>")),
         (BERT, "<query xmlns='jabber:iq:register'><remove/></query>".to_owned()),
     ];
-    for created_at in [FormatLevel::V3, FormatLevel::V4] {
+    for is_before_level_4 in [true, false] {
         let mut scenario = Scenario::online(&[ANNA, BERT]);
-        scenario.hosts_mut().level = created_at;
-        scenario.reconfigures();
         sets(&mut scenario, "sales", true, &[ANNA, BERT]);
-        scenario.hosts_mut().level = FormatLevel::V4;
+        if is_before_level_4 {
+            scenario.rewrites_records(&scenario.key_of(ROOM), "room", |key, value| {
+                value.as_object_mut().map(|fields| fields.remove("lists_members"));
+                !key.starts_with("group member ")
+            });
+        }
         scenario.restarts();
         scenario.come_online(&[ANNA, BERT]);
         affiliates(&mut scenario, ANNA, "owner");
@@ -112,9 +115,12 @@ fn recreated_group_does_not_inherit_room() {
 #[test]
 fn group_of_level_2_keeps_its_room() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
-    scenario.hosts_mut().level = FormatLevel::V2;
     sets(&mut scenario, "sales", true, &[ANNA]);
-    scenario.hosts_mut().level = FormatLevel::V3;
+    scenario.rewrites_records(&groups::key(&bare(ANNA)), "groups", |_, value| {
+        value.as_object_mut().map(|fields| fields.remove("created"));
+        true
+    });
+    assert!(stored(&scenario, "sales").head.created.is_none());
     scenario.restarts();
     scenario.come_online(&[BERT]);
     sets(&mut scenario, "sales", true, &[BERT]);
