@@ -158,12 +158,18 @@ def main() -> None:
     seeds = range(options.first_seed, options.first_seed + options.sessions)
     sessions = [without_racy_steps(generate(seed, subjects)) for seed in seeds]
     failed = 0
-    with running(options.setup, 2 * len(sessions)) as members, ThreadPoolExecutor(CONCURRENCY) as pool:
-        results = pool.map(lambda number: differences(sessions[number], members, number), range(len(sessions)))
-        for session, found in zip(sessions, results, strict=True):
-            if found:
-                failed += 1
-                print(f"seed {session.seed}:", describe(session), *found[:3], sep="\n", flush=True)
+    with (running(options.setup, 2 * len(sessions), is_finished=False) as members,
+          ThreadPoolExecutor(CONCURRENCY) as pool):
+        # Odd seeds are played at the previous format level, and even ones after the upgrade is finished.
+        for parity in [1, 0]:
+            if parity == 0:
+                members[0].finish_upgrade()
+            numbers = [number for number, seed in enumerate(seeds) if seed % 2 == parity]
+            results = pool.map(lambda number: differences(sessions[number], members, number), numbers)
+            for number, found in zip(numbers, results, strict=True):
+                if found:
+                    failed += 1
+                    print(f"seed {seeds[number]}:", describe(sessions[number]), *found[:3], sep="\n", flush=True)
     print(f"{len(sessions) - failed} passed, {failed} failed, 0 skipped")
     sys.exit(failed > 0)
 

@@ -55,8 +55,11 @@ class Stentor(servers.Stentor):
     def rows(self, count: int, credentials: str, _contact: str) -> Iterator[str]:
         return (self.record(f"load{number}", "account", "credentials", credentials) for number in range(count))
 
-    def raise_level(self) -> None:
-        """A restored store has the format level of its backup."""
+    def backup_version(self) -> int:
+        """The store begins at the previous format level."""
+        return int(super().backup_version()) - 1
+
+    def finish_upgrade(self) -> None:
         finish = [self.options.stentor, f"--config={self.folder}/stentor.toml", "cluster", "upgrade", "finish"]
         wait_for("the format level", lambda: subprocess.run(finish, capture_output=True).returncode == 0)
 
@@ -144,8 +147,11 @@ def with_script(bench: Bench, ending: contextlib.ExitStack) -> type[Stentor]:
 
 
 @contextlib.contextmanager
-def running(setup: str, plays: int, program: str | None = None) -> Iterator[list[Any]]:
-    """Runs a server with the accounts for this many plays. Yields the members at which clients can log in."""
+def running(setup: str, plays: int, program: str | None = None, is_finished: bool = True) -> Iterator[list[Any]]:
+    """Runs a server with the accounts for this many plays. Yields the members at which clients can log in.
+
+    Unless `is_finished`, Stentor stays at the previous format level.
+    """
     with contextlib.ExitStack() as ending:
         bench = Bench(ending)
         kinds = {"server": Stentor, "spaces": StentorWithSpaces, "cluster": StentorCluster, "ejabberd": Ejabberd,
@@ -154,6 +160,6 @@ def running(setup: str, plays: int, program: str | None = None) -> Iterator[list
         server = bench.server(kind, plays * ACCOUNTS_PER_PLAY, ending, program and bench.copy(program))
         ending.enter_context(server.running())
         members = server.members if setup == "cluster" else [server]
-        if isinstance(members[0], Stentor):
-            members[0].raise_level()
+        if is_finished and isinstance(members[0], Stentor):
+            members[0].finish_upgrade()
         yield members

@@ -269,9 +269,13 @@ class Stentor(Server):
     def command(self):
         return [self.options.stentor, "serve", "--config", str(self.folder / "stentor.toml")]
 
+    def backup_version(self) -> int:
+        """The version that gives a restored store the format level of a new installation."""
+        return newest_backup_version(self.options.stentor)
+
     def add_accounts(self, count):
-        # A backup made by hand, and restored. Its version gives the store the format level of a new installation.
-        header = json.dumps({"stentor_export": newest_backup_version(self.options.stentor)}) + "\n"
+        # A backup made by hand, and restored.
+        header = json.dumps({"stentor_export": self.backup_version()}) + "\n"
         stored_key, server_key = map(in_base64, stretched())
         credentials = json.dumps({"v": 1, "SHA-256": {
             "salt": in_base64(SALT.encode()), "iterations": ITERATIONS, "stored_key": stored_key,

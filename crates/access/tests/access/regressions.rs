@@ -7,7 +7,7 @@ use crate::channels::Output;
 use crate::driver::Driver;
 use crate::model::Model;
 use crate::run::run_all;
-use stentor_engine::InjectedBugs;
+use stentor_engine::{FormatLevel, InjectedBugs};
 
 const ROOM: Room = Room::Lounge;
 const CREATE_ROOM: Action = Action::CreateRoom { by: Actor::Operator, room: ROOM, owner: Alice };
@@ -324,8 +324,11 @@ fn crash_postpones_the_notification_of_a_contact_request() {
 /// The model requires none of these notifications, so nothing else would notice if the driver collected none.
 #[test]
 fn driver_collects_notifications_to_an_app_server() {
-    let (_, outputs) =
-        Driver::new(InjectedBugs::default()).perform(chat(Alice, Bob), Token(1), &Model::new());
+    let (_, outputs) = Driver::new(FormatLevel::NEWEST, InjectedBugs::default()).perform(
+        chat(Alice, Bob),
+        Token(1),
+        &Model::new(),
+    );
     assert!(
         outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),
         "{outputs:?}"

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use stentor_engine::InjectedBugs;
+use stentor_engine::{FormatLevel, InjectedBugs};
 
 /// The number of actions of one seed.
 pub(crate) const ACTIONS_PER_SEED: usize = 100;
@@ -18,13 +18,14 @@ pub(crate) const ACTIONS_PER_SEED: usize = 100;
 /// A scenario whose last action breaks a rule.
 #[derive(Debug)]
 pub(crate) struct Failure {
+    pub level: FormatLevel,
     pub actions: Vec<Action>,
     pub violation: Violation,
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(formatter, "{}:", self.violation.rule)?;
+        writeln!(formatter, "at format level {}, {}:", self.level, self.violation.rule)?;
         for (number, action) in (1..).zip(&self.actions) {
             writeln!(formatter, "  {number:>2}. {action:?}")?;
         }
@@ -32,10 +33,11 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs the random actions of a seed.
+/// Runs the random actions of a seed. The seeds take turns between the format levels.
 pub(crate) fn run_seed(seed: u64, bugs: InjectedBugs) -> Result<(), Failure> {
     let mut generator = Generator::new(seed);
-    let mut run = Run::new(bugs);
+    let level = if seed.is_multiple_of(2) { FormatLevel::NEWEST } else { FormatLevel::PREVIOUS };
+    let mut run = Run::new(level, bugs);
     for _ in 0..ACTIONS_PER_SEED {
         run.step(generator.next_action(&run.model))?;
     }
@@ -43,8 +45,8 @@ pub(crate) fn run_seed(seed: u64, bugs: InjectedBugs) -> Result<(), Failure> {
 }
 
 /// Runs these actions, without those that are not possible.
-pub(crate) fn replay(actions: &[Action], bugs: InjectedBugs) -> Result<(), Failure> {
-    let mut run = Run::new(bugs);
+pub(crate) fn replay(actions: &[Action], level: FormatLevel, bugs: InjectedBugs) -> Result<(), Failure> {
+    let mut run = Run::new(level, bugs);
     for action in actions {
         if run.model.is_possible(*action) {
             run.step(*action)?;
@@ -53,25 +55,28 @@ pub(crate) fn replay(actions: &[Action], bugs: InjectedBugs) -> Result<(), Failu
     Ok(())
 }
 
-/// Runs these actions, all of which have to be possible.
+/// Runs these actions at each format level. All have to be possible.
 pub(crate) fn run_all(actions: &[Action]) -> Result<(), Failure> {
-    let mut run = Run::new(InjectedBugs::default());
-    for action in actions {
-        assert!(run.model.is_possible(*action), "{action:?} is not possible");
-        run.step(*action)?;
+    for level in [FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
+        let mut run = Run::new(level, InjectedBugs::default());
+        for action in actions {
+            assert!(run.model.is_possible(*action), "{action:?} is not possible");
+            run.step(*action)?;
+        }
     }
     Ok(())
 }
 
 struct Run {
+    level: FormatLevel,
     model: Model,
     driver: Driver,
     actions: Vec<Action>,
 }
 
 impl Run {
-    fn new(bugs: InjectedBugs) -> Self {
-        Self { model: Model::new(), driver: Driver::new(bugs), actions: Vec::new() }
+    fn new(level: FormatLevel, bugs: InjectedBugs) -> Self {
+        Self { level, model: Model::new(), driver: Driver::new(level, bugs), actions: Vec::new() }
     }
 
     fn step(&mut self, action: Action) -> Result<(), Failure> {
@@ -80,7 +85,11 @@ impl Run {
             let detail = panic.downcast_ref::<String>().cloned().unwrap_or_default();
             Err(Violation { rule: "the server or the checker panics", detail })
         });
-        result.map_err(|violation| Failure { actions: std::mem::take(&mut self.actions), violation })
+        result.map_err(|violation| Failure {
+            level: self.level,
+            actions: std::mem::take(&mut self.actions),
+            violation,
+        })
     }
 
     fn compare(&mut self, action: Action) -> Result<(), Violation> {

@@ -12,7 +12,7 @@ pub(crate) fn shrink(mut failure: Failure, bugs: InjectedBugs) -> Failure {
         while start + 1 < failure.actions.len() {
             let mut actions = failure.actions.clone();
             actions.drain(start..(start + length).min(failure.actions.len() - 1));
-            match replay(&actions, bugs) {
+            match replay(&actions, failure.level, bugs) {
                 Err(shorter) if shorter.violation.rule == failure.violation.rule => failure = shorter,
                 _ => start += length,
             }

@@ -21,7 +21,7 @@ use crate::model::{Model, Outcome};
 use serde_json::Value;
 use sessions::Stream;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{EntityCommand, InjectedBugs};
+use stentor_engine::{EntityCommand, FormatLevel, InjectedBugs};
 use stentor_scenarios::Scenario;
 
 pub(crate) struct Driver {
@@ -45,9 +45,9 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// A server in the state of [`Model::new`].
-    pub(crate) fn new(bugs: InjectedBugs) -> Self {
+    pub(crate) fn new(level: FormatLevel, bugs: InjectedBugs) -> Self {
         let mut driver = Self {
-            scenario: settings::new_scenario(bugs),
+            scenario: settings::new_scenario(level, bugs),
             streams: BTreeMap::new(),
             peer_counts: BTreeMap::new(),
             marker_ids: BTreeMap::new(),

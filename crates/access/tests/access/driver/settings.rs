@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::InjectedBugs;
+use stentor_engine::{FormatLevel, InjectedBugs};
 use stentor_entity_core::protocol::push::PushApp;
 use stentor_entity_core::scripts::Script;
 use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
@@ -32,9 +32,10 @@ pub(super) fn webhook_name(domain: Domain) -> &'static str {
     if domain == Domain::Home { "home" } else { "tenant" }
 }
 
-pub(super) fn new_scenario(bugs: InjectedBugs) -> Scenario {
+pub(super) fn new_scenario(level: FormatLevel, bugs: InjectedBugs) -> Scenario {
     let mut scenario = Scenario::archiving().without_golden_files();
     let hosts = scenario.hosts_mut();
+    hosts.level = level;
     hosts.injected_bugs = bugs;
     hosts.federation = Some(FederationConfig { wait_milliseconds_max: 600_000, accepts_non_contacts: true });
     let component = ComponentConfig {
