@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use stentor_auth::Iterations;
+use stentor_entity_core::protocol::scripts::LoginCheck;
 use stentor_net::LoginAttempt;
 use stentor_xmpp::{BareJid, StanzaCondition};
 
@@ -19,8 +20,8 @@ impl LoginPageKind {
     /// The value of `mechanism` in a script's `login` hook.
     fn mechanism(self) -> &'static str {
         match self {
-            Self::Console => "console",
-            Self::Account => "account-page",
+            Self::Console => LoginCheck::CONSOLE,
+            Self::Account => LoginCheck::ACCOUNT_PAGE,
         }
     }
 }

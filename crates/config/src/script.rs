@@ -138,18 +138,16 @@ impl ScriptConfig {
         self.file.file_name().unwrap_or_default().to_string_lossy()
     }
 
+    fn source<'a>(&'a self, file: &'a str) -> ScriptSource<'a> {
+        ScriptSource { name: &self.name, file, text: &self.text, options: &self.options }
+    }
+
     /// Compiles the script.
     ///
     /// # Errors
     /// A sentence that begins with the file and the line.
     pub fn compile(&self) -> Result<Arc<Script>, String> {
-        let file = &self.file_name();
-        let (program, manifest) = stentor_scripting::compile(ScriptSource {
-            name: &self.name,
-            file,
-            text: &self.text,
-            options: &self.options,
-        })?;
+        let (program, manifest) = stentor_scripting::compile(self.source(&self.file_name()))?;
         Ok(Arc::new(Script {
             name: self.name.clone(),
             digest: self.digest(),
@@ -259,11 +257,15 @@ pub(super) fn load(config: &mut Config, root: &ConfigTable) -> Vec<ConfigDiagnos
                 }
                 Err(_) => Err("is not UTF-8".to_owned()),
             };
-            if let Some(why) = compiled.err() {
-                file_checker.report(DiagnosticSeverity::Error, "file", why, "");
-            }
-            for warning in stentor_scripting::warnings(&script.file_name(), &script.text) {
-                file_checker.report(DiagnosticSeverity::Warning, "file", warning, "");
+            match compiled {
+                Ok(compiled) => {
+                    for warning in
+                        stentor_scripting::warnings(script.source(&script.file_name()), &compiled.manifest)
+                    {
+                        file_checker.report(DiagnosticSeverity::Warning, "file", warning, "");
+                    }
+                }
+                Err(why) => file_checker.report(DiagnosticSeverity::Error, "file", why, ""),
             }
         }
         if let Some(path) = &script.secret_file {

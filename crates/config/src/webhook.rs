@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::webhooks::WebhookEventKind;
 use zeroize::Zeroizing;
 
@@ -37,6 +38,8 @@ pub struct WebhookConfig {
     pub domains: Vec<String>,
     /// True if events include the text that users wrote.
     pub text: bool,
+    /// The release for which the receiver was written.
+    pub written_for: Option<InterfaceVersion>,
     /// The PEM file with the CAs to trust for the endpoint's certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The timeout for one request.
@@ -60,6 +63,7 @@ impl Default for WebhookConfig {
                 .collect(),
             domains: Vec::new(),
             text: false,
+            written_for: None,
             authority: None,
             answer_seconds_max: 15,
             batch_events_max: 100,
@@ -72,6 +76,7 @@ const EVENTS: ListRule<ChoiceRule<WebhookEventKind>> =
     ListRule { item: ChoiceRule(WebhookEventKind::NAMED), min: 1, max: WebhookEventKind::NAMED.len() };
 pub(super) const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 120, unit: "seconds" };
+const VERSIONS: ChoiceRule<InterfaceVersion> = ChoiceRule(InterfaceVersion::NAMED);
 const BATCH: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "events" };
 const BACKLOG: IntegerRule = IntegerRule { min: 64 << 10, max: 1 << 40, unit: "bytes" };
 
@@ -83,6 +88,10 @@ impl ConfigSection for WebhookConfig {
         live("events", &FieldBinding(|config: &mut Self| &mut config.events, EVENTS)),
         live("domains", &FieldBinding(|config: &mut Self| &mut config.domains, DOMAINS)),
         live("text", &FieldBinding(|config: &mut Self| &mut config.text, BoolRule)),
+        live(
+            "written_for",
+            &FieldBinding(|config: &mut Self| &mut config.written_for, OptionalRule(VERSIONS)),
+        ),
         live("authority", &FieldBinding(|config: &mut Self| &mut config.authority, OptionalRule(PathRule))),
         live(
             "answer_seconds_max",
@@ -104,7 +113,8 @@ impl WebhookConfig {
         self.authority = self.authority.as_ref().map(|path| base.join(path));
     }
 
-    /// The settings that decide which events are made, in a form that does not depend on the order of lists.
+    /// The settings that decide which events are made, in a form that does not depend on the order of lists. It omits
+    /// `written_for`, so that a member that has it can join those of 0.2.
     pub(super) fn event_filter_key(&self) -> String {
         let mut events: Vec<_> = self.events.iter().map(|kind| kind.name()).collect();
         let mut domains = self.domains.clone();
@@ -246,7 +256,7 @@ pub(super) fn check_secrets(file_checker: &mut FileChecker<'_>, path: &Path) {
     }
 }
 
-/// Returns the diagnostics for the files that webhooks name.
+/// Returns the diagnostics for the files that webhooks name, and for receivers whose release matters and is unknown.
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
@@ -257,6 +267,13 @@ pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiag
         check_secrets(&mut file_checker, path);
         if webhook.authority.is_some() {
             file_checker.check_ca_files("authority", webhook.authority.as_slice());
+        }
+        let knows_subjects =
+            webhook.written_for.is_some() || webhook.events.contains(&WebhookEventKind::RoomSubject);
+        if webhook.events.contains(&WebhookEventKind::RoomMessage) && !knows_subjects {
+            let message = "has room.message, which 0.2 also sent for a new subject. If the receiver needs that, add \
+                           `written_for = \"0.2\"` to the webhook. Otherwise add `written_for = \"0.3\"`";
+            file_checker.report(DiagnosticSeverity::Warning, "events", message.to_owned(), "");
         }
         diagnostics.extend(file_checker.diagnostics);
     }

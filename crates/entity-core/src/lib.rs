@@ -63,6 +63,7 @@ pub mod directory;
 mod domains;
 pub mod groups;
 pub mod hosts;
+mod interface_version;
 pub mod node_model;
 pub mod protocol;
 pub mod room_model;
@@ -91,6 +92,7 @@ pub use hosts::{
     IceServers, InboundRoute, IqAccess, NamespaceDelegation, NodeLimits, PresenceAccess, PublicHttpConfig,
     RouteTarget, ServicesByHost, UserLimits,
 };
+pub use interface_version::InterfaceVersion;
 pub use node_model::options::check_node_option_range;
 pub use stanza::xep_0004_forms;
 pub use stanza::xep_0452_mentions::mentioning_message;

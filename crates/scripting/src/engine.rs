@@ -2,7 +2,7 @@
 //! a call, and a call has the same result on every thread and member.
 
 use parking_lot::Mutex;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -10,17 +10,18 @@ use std::time::{Duration, Instant};
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{AnyUserData, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 use serde_json::Value as Json;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::scripts::{CompiledScript, HookCall, ScriptHook, ScriptManifest};
 use stentor_entity_core::webhooks::WebhookEventKind;
 
 use crate::budget::ExecutionBudget;
-use crate::json::{from_luau, to_luau};
+use crate::json::{RoundedIntegers, from_luau, to_luau};
 use crate::limits::{
     CPU_TIME_MAX, GARBAGE_BYTES_MAX, LINE_CHARS_MAX, LINES_PER_SECOND_MAX, LOAD_TIME_MAX, MEMORY_BYTES_MAX,
 };
 use crate::stanza::StanzaHandle;
-use crate::{ScriptSource, functions};
+use crate::{ScriptSource, functions, versions};
 
 thread_local! {
     static INTERPRETERS: RefCell<Vec<(Weak<CompiledCode>, LuauInterpreter)>> = RefCell::default();
@@ -68,6 +69,8 @@ struct LuauInterpreter {
     main_chunk: Function,
     /// The script's own globals. Lookups fall back to the standard globals, which are read-only.
     globals: Table,
+    /// The script's `options` with [`RoundedIntegers`].
+    rounded_options: OnceCell<Value>,
     stanza: AnyUserData,
     running: Rc<RunningCall>,
     lua: Lua,
@@ -105,7 +108,14 @@ impl LuauInterpreter {
                 _ => error,
             })
         });
-        let interpreter = Self { main_chunk, globals: lua.globals(), stanza, running, lua };
+        let interpreter = Self {
+            main_chunk,
+            globals: lua.globals(),
+            rounded_options: OnceCell::new(),
+            stanza,
+            running,
+            lua,
+        };
         // This compiles the file's regular expressions, so that no call pays for that. The next run has the same error.
         let _ = interpreter.with_main_chunk(LOAD_TIME_MAX, || Ok(()));
         Ok(interpreter)
@@ -126,7 +136,40 @@ impl LuauInterpreter {
         }
     }
 
-    fn run(&self, call: HookCall) -> (HookCall, Result<Json>) {
+    /// Runs a call with long integers in the form that its script expects.
+    fn run(&self, code: &CompiledCode, call: HookCall) -> (HookCall, Result<Json>) {
+        match call.script.manifest.written_for {
+            Some(InterfaceVersion::V0_1) => self.run_rounding(code, call),
+            Some(_) => self.run_once(call),
+            // Luau converts a string for arithmetic, but not for a comparison. A call that has failed has no effects.
+            None => match self.run_once(call) {
+                (call, Err(error)) if compares_string_with_number(&error) => {
+                    self.run_rounding(code, call.restarted())
+                }
+                outcome => outcome,
+            },
+        }
+    }
+
+    fn run_rounding(&self, code: &CompiledCode, call: HookCall) -> (HookCall, Result<Json>) {
+        self.lua.set_app_data(RoundedIntegers);
+        let outcome = match self.use_rounded_options(code) {
+            Ok(()) => self.run_once(call),
+            Err(error) => (call, Err(error)),
+        };
+        self.lua.remove_app_data::<RoundedIntegers>();
+        outcome
+    }
+
+    /// Hides the standard global `options` from the next call.
+    fn use_rounded_options(&self, code: &CompiledCode) -> Result<()> {
+        if self.rounded_options.get().is_none() {
+            let _ = self.rounded_options.set(to_luau(&self.lua, &code.options, true)?);
+        }
+        self.globals.raw_set("options", self.rounded_options.get())
+    }
+
+    fn run_once(&self, call: HookCall) -> (HookCall, Result<Json>) {
         let hook = call.hook;
         let context = Arc::clone(&call.context);
         let has_stanza = call.stanza.is_some();
@@ -142,7 +185,7 @@ impl LuauInterpreter {
         (call.or_else(|| self.running.call.take()).expect("it is in one of the two places"), value)
     }
 
-    fn declarations(&self) -> Result<ScriptManifest> {
+    fn declarations(&self, source: ScriptSource<'_>) -> Result<ScriptManifest> {
         let script_error = |text: String| Err(Error::RuntimeError(text));
         let list = |name| self.globals.raw_get::<Option<Vec<String>>>(name).map(Option::unwrap_or_default);
         let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|value| value.is_function());
@@ -150,6 +193,10 @@ impl LuauInterpreter {
             ScriptHook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
         let named = list("events")?;
         let namespaces = list("namespaces")?;
+        let written_for = self.globals.raw_get::<Option<String>>("written_for")?;
+        let written_for =
+            written_for.as_deref().map(versions::parse).transpose().map_err(Error::RuntimeError)?;
+        let hooks_for_0_2 = versions::hooks_for_0_2(source.text, source.options);
         // A node has no scripts.
         let kinds =
             || WebhookEventKind::NAMED.iter().filter(|(_, kind)| *kind != WebhookEventKind::ItemPublished);
@@ -181,9 +228,15 @@ impl LuauInterpreter {
             None if namespaces.iter().any(|namespace| is_internal(namespace)) => script_error(
                 "`namespaces` contains a namespace that is reserved for the server; remove it".to_owned(),
             ),
-            None => Ok(ScriptManifest { hooks, events, namespaces }),
+            None => Ok(ScriptManifest { hooks, events, namespaces, written_for, hooks_for_0_2 }),
         }
     }
+}
+
+fn compares_string_with_number(error: &Error) -> bool {
+    let Error::RuntimeError(text) = error else { return false };
+    let operands = text.lines().next().and_then(|line| line.split_once("attempt to compare "));
+    operands.is_some_and(|(_, operands)| operands.contains("string") && operands.contains("number"))
 }
 
 pub(crate) fn truncate_text(mut text: String) -> String {
@@ -226,7 +279,7 @@ pub(crate) fn compile(
         let bytecode = Compiler::new().compile(source.text)?;
         let code = CompiledCode { file: source.file.to_owned(), bytecode, options: source.options.clone() };
         let interpreter = LuauInterpreter::new(&code)?;
-        Ok((interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations())?, Arc::new(code)))
+        Ok((interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations(source))?, Arc::new(code)))
     };
     let (manifest, code) = compiled().map_err(|error| describe_error(source.file, &error))?;
     Ok((
@@ -245,13 +298,13 @@ impl CompiledScript for LuauProgram {
             if let Some((_, interpreter)) =
                 interpreters.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
             {
-                return interpreter.run(call);
+                return interpreter.run(&self.code, call);
             }
             // A reload has replaced the scripts.
             interpreters.retain(|(code, _)| code.strong_count() > 0);
             match LuauInterpreter::new(&self.code) {
                 Ok(interpreter) => {
-                    let result = interpreter.run(call);
+                    let result = interpreter.run(&self.code, call);
                     interpreters.push((Arc::downgrade(&self.code), interpreter));
                     result
                 }

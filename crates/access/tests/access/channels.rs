@@ -251,7 +251,7 @@ impl OutputCheck<'_> {
                 }
                 ("message.received", Some(account), _) => is_of(account) && secret.keepers.contains(&account),
                 ("message.offline", Some(account), _) => is_of(account) && secret.notified.contains(&account),
-                ("room.message", ..) => is_in_room && is_own_room,
+                ("room.message" | "room.subject", ..) => is_in_room && is_own_room,
                 ("room.message.offline", ..) => {
                     is_in_room
                         && (is_own_room || absent.iter().copied().all(is_of))

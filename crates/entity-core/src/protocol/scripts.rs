@@ -41,6 +41,13 @@ elements! { NS;
     ClaimsRequest = "claims-request" {}
 }
 
+impl LoginCheck {
+    /// The `mechanism` of a login to the console.
+    pub const CONSOLE: &str = "console";
+    /// The `mechanism` of a login to the page of an account.
+    pub const ACCOUNT_PAGE: &str = "account-page";
+}
+
 one_of! {
     /// A request to the scripts of an account or a host.
     pub ScriptHookRequest: RegistrationCheck, LoginCheck, LoginClaims

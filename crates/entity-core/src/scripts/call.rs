@@ -105,6 +105,8 @@ pub struct HookCall {
     pub effects: HookEffects,
     /// True if it has changed the stanza.
     pub is_changed: bool,
+    /// The stanza as it was before the first change.
+    unchanged_stanza: Option<Stanza>,
     pub(super) values: Option<Arc<ScriptValues>>,
     /// The number of responses that the call has consumed.
     responses_used: usize,
@@ -171,6 +173,7 @@ impl HookCall {
             responses,
             effects,
             is_changed: false,
+            unchanged_stanza: None,
             values: None,
             responses_used: 0,
             changed_sizes: BTreeMap::new(),
@@ -195,6 +198,29 @@ impl HookCall {
             call.validate_result(value)
         });
         (call, hook_result)
+    }
+
+    /// Runs the hook. If it refuses or fails, it runs again with the other context.
+    pub(super) fn run_with_fallback(
+        self,
+        context: Option<&Arc<Value>>,
+    ) -> (Self, Result<HookResult, String>) {
+        let (call, hook_result) = self.run();
+        let is_admitted = hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_none());
+        match context {
+            Some(context) if !is_admitted && call.effects.request.is_none() => {
+                Self { context: Arc::clone(context), ..call.restarted() }.run()
+            }
+            _ => (call, hook_result),
+        }
+    }
+
+    /// The call as it was before it ran.
+    #[must_use]
+    pub fn restarted(self) -> Self {
+        let stanza = self.unchanged_stanza.or(self.stanza);
+        let new = Self::new(&self.script, self.hook, self.now, stanza, self.context);
+        Self { responses: self.responses, values: self.values, ..new }
     }
 
     /// Fails if a stanza of this size has grown too much.
@@ -417,8 +443,11 @@ impl HookCall {
     fn stanza_mut(&mut self) -> Result<&mut Stanza, String> {
         let can_change = matches!(self.hook, ScriptHook::Sent | ScriptHook::RoomMessage);
         let stanza = if can_change { self.stanza.as_mut() } else { None };
-        self.is_changed |= stanza.is_some();
-        stanza.ok_or_else(|| "only sent and room_message can change a message".to_owned())
+        let stanza = stanza.ok_or("only sent and room_message can change a message")?;
+        if !std::mem::replace(&mut self.is_changed, true) {
+            self.unchanged_stanza = Some(stanza.clone());
+        }
+        Ok(stanza)
     }
 
     /// Replaces the message's text, in all languages. Its formatted copy (XEP-0071) and its markup belong to the old

@@ -2,10 +2,10 @@
 
 use super::webhook_name;
 use crate::admin_tasks::truncate_text;
-use crate::protocol;
 use crate::protocol::InternalElement;
 use crate::protocol::operators::WebhookEventEnvelope;
 use crate::stanza::xep_0203_delay::timestamp;
+use crate::{InterfaceVersion, protocol};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -29,6 +29,8 @@ pub enum WebhookEventKind {
     MessageSent,
     /// A room has stored a message.
     RoomMessage,
+    /// A room has a new subject.
+    RoomSubject,
     /// Members of a room have missed a message.
     RoomMessageOffline,
     /// A room was opened.
@@ -60,6 +62,7 @@ impl WebhookEventKind {
         ("message.received", Self::MessageReceived),
         ("message.sent", Self::MessageSent),
         ("room.message", Self::RoomMessage),
+        ("room.subject", Self::RoomSubject),
         ("room.message.offline", Self::RoomMessageOffline),
         ("room.created", Self::RoomCreated),
         ("room.destroyed", Self::RoomDestroyed),
@@ -77,9 +80,17 @@ impl WebhookEventKind {
         Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("script.action", |(name, _)| name)
     }
 
-    /// False for the kinds that ordinary chatting causes all the time. A webhook gets them only if it names them.
+    /// False for the kinds that ordinary chatting causes all the time, and for those that are newer than 0.1. A webhook
+    /// gets them only if it names them.
     pub fn is_default(self) -> bool {
-        !matches!(self, Self::MessageReceived | Self::MessageSent | Self::RoomMessage | Self::PepPublished)
+        !matches!(
+            self,
+            Self::MessageReceived
+                | Self::MessageSent
+                | Self::RoomMessage
+                | Self::RoomSubject
+                | Self::PepPublished
+        )
     }
 }
 
@@ -139,29 +150,33 @@ pub(crate) fn target_queue(stanza: &Stanza) -> Option<EntityKey> {
 pub enum EventText<'a> {
     /// A message: its `body`, and the whole stanza as `xml`.
     Message(&'a Stanza),
+    /// A room's new `subject`, and the whole stanza as `xml`.
+    Subject(&'a Stanza),
     /// One field, with its name.
     Field(&'static str, &'a str),
 }
 
 impl EventText<'_> {
     /// Adds the text to the data of an event. If it is too long, this sets `is_text_too_long`, and adds only a
-    /// message's body, if that fits.
+    /// message's body or subject, if that fits.
     pub(crate) fn add_to(self, data: &mut Value) {
-        let mut text = match self {
-            Self::Field(name, text) => json!({ name: text }),
-            Self::Message(message) => {
-                let mut message = message.clone();
-                // This only fails for a request.
-                let _ = protocol::strip(&mut message);
-                let xml = message.to_bytes();
-                json!({ "body": message.child_text("body"), "xml": String::from_utf8_lossy(&xml) })
-            }
+        let of_message = |name: &'static str, message: &Stanza| {
+            let mut message = message.clone();
+            // This only fails for a request.
+            let _ = protocol::strip(&mut message);
+            let xml = message.to_bytes();
+            (Some(name), json!({ name: message.child_text(name), "xml": String::from_utf8_lossy(&xml) }))
+        };
+        let (short_field, mut text) = match self {
+            Self::Field(name, text) => (None, json!({ name: text })),
+            Self::Message(message) => of_message("body", message),
+            Self::Subject(message) => of_message("subject", message),
         };
         let fits = |value: &Value| value.to_string().len() <= TEXT_BYTES_MAX;
         if !fits(&text) {
-            text = match text.get("body") {
-                Some(body) if body.is_string() && fits(body) => {
-                    json!({ "body": body, "is_text_too_long": true })
+            text = match short_field.and_then(|name| Some((name, text.get(name)?))) {
+                Some((name, short)) if short.is_string() && fits(short) => {
+                    json!({ name: short, "is_text_too_long": true })
                 }
                 _ => json!({ "is_text_too_long": true }),
             };
@@ -185,12 +200,19 @@ pub struct EventDraft<'a> {
     pub identity: Option<String>,
     /// If set, only the queues with this name get the event, whichever kinds they subscribe to.
     pub receiver: Option<String>,
+    /// If set, only the webhooks and scripts that were written for this release get the event.
+    pub only_for: Option<InterfaceVersion>,
 }
 
 impl<'a> EventDraft<'a> {
     /// A change that its source sees once, without text.
     pub fn new(kind: WebhookEventKind, data: Value) -> Self {
-        Self { kind, data, text: None, identity: None, receiver: None }
+        Self { kind, data, text: None, identity: None, receiver: None, only_for: None }
+    }
+
+    /// True if a program that was written for this release gets the event, provided that it subscribes to its kind.
+    pub(crate) fn is_for(&self, version: Option<InterfaceVersion>) -> bool {
+        self.only_for.is_none() || self.only_for == version
     }
 
     /// Attaches text to the draft.

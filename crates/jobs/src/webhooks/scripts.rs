@@ -1,5 +1,6 @@
 //! Calls the web services of scripts, and executes their actions.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
 use stentor_config::ScriptConfig;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use stentor_entity_core::scripts::{ScriptAction, WebRequest, quote_long_integers};
@@ -67,7 +69,11 @@ impl ScriptServiceClient {
         })
     }
 
-    async fn call(&self, service_request: WebRequest) -> Result<Value, String> {
+    async fn call(
+        &self,
+        service_request: WebRequest,
+        version: Option<InterfaceVersion>,
+    ) -> Result<Value, String> {
         let (uri, client) = self
             .uris
             .get(&service_request.service)
@@ -83,11 +89,18 @@ impl ScriptServiceClient {
             .call(request, self.timeout, SERVICE_RESPONSE_BYTES_MAX)
             .await
             .map_err(|why| why.to_string())?;
+        let body = response.body();
+        let json = if version == Some(InterfaceVersion::V0_1) {
+            Cow::Borrowed(&**body)
+        } else {
+            quote_long_integers(body)
+        };
         match response.status() {
             status if !status.is_success() => Err(format!("the response has the status {}", status.as_u16())),
-            _ if response.body().is_empty() => Ok(Value::Null),
-            _ => serde_json::from_slice(&quote_long_integers(response.body()))
-                .map_err(|why| format!("the response is not valid JSON: {why}")),
+            _ if body.is_empty() => Ok(Value::Null),
+            _ => {
+                serde_json::from_slice(&json).map_err(|why| format!("the response is not valid JSON: {why}"))
+            }
         }
     }
 }
@@ -101,8 +114,9 @@ impl JobContext {
             return;
         };
         let services = self.webhooks.endpoints.borrow().scripts.get(&script).map(Arc::clone);
+        let version = self.hosts().script(&script).and_then(|script| script.manifest.written_for);
         let answer = match services {
-            Some(services) => services.call(service_request).await,
+            Some(services) => services.call(service_request, version).await,
             None => Err("the script was removed by a reload".to_owned()),
         };
         let response =

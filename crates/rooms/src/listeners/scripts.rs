@@ -1,8 +1,9 @@
 //! The hooks of a room.
 
-use crate::room::{AccessRequest, RoomFact, RoomListener, RoomView};
+use crate::room::{AccessKind, AccessRequest, RoomFact, RoomListener, RoomView};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{LoginClaims, ScriptServiceResponse};
 use stentor_entity_core::room_model::JoinTerms;
@@ -28,7 +29,7 @@ impl RoomListener for RoomScripts {
         match fact {
             _ if room.hosts().scripts.is_empty() => {}
             RoomFact::EventEmitted(change) => {
-                let predicate = |script: &Script| script.manifest.events.contains(&change.kind);
+                let predicate = |script: &Script| script.manifest.wants(change);
                 if room.hosts().scripts.iter().any(|script| predicate(script)) {
                     room.run(HookInvocation {
                         predicate: &predicate,
@@ -46,7 +47,7 @@ impl RoomListener for RoomScripts {
 
     fn filter_access(
         room: &mut RoomScriptsView<'_>,
-        AccessRequest { user, nick, is_entering, stanza }: AccessRequest<'_>,
+        AccessRequest { user, nick, kind, stanza }: AccessRequest<'_>,
         join_terms: &mut JoinTerms,
     ) -> FilterVerdict {
         let hooks = if room.lifecycle().exists() {
@@ -60,19 +61,35 @@ impl RoomListener for RoomScripts {
         // A moderator's request for somebody else has the moderator's claims.
         let is_own = stanza.from().is_some_and(|from| from.bare() == user.as_str());
         let claims = if is_own { LoginClaims::from_stanza(stanza) } else { None };
-        let context = json!({
-            "room": room.jid().as_str(),
-            "person": user.as_str(),
-            "nickname": nick,
-            "affiliation": room.affiliation_of(&user.to_jid()).name(),
-            "occupants": room.occupants().len(),
-            "claims": claims.and_then(|claims| stored::decode::<Value>(claims.json.as_bytes())),
-            "is_entering": is_entering,
-        });
-        let invocation = HookInvocation::new(hooks, Some(stanza), context);
-        // A script that greets or counts those who enter must not do so for each page of the archive.
-        let decision = if is_entering { room.run(invocation) } else { room.decide(invocation) };
+        let claims = claims.and_then(|claims| stored::decode::<Value>(claims.json.as_bytes()));
+        let context_with = |occupants: usize| {
+            json!({
+                "room": room.jid().as_str(),
+                "person": user.as_str(),
+                "nickname": nick,
+                "affiliation": room.affiliation_of(&user.to_jid()).name(),
+                "occupants": occupants,
+                "claims": claims,
+                "is_entering": kind == AccessKind::Entering,
+            })
+        };
+        let occupants = room.occupants().len();
+        let mut invocation = HookInvocation::new(hooks, Some(stanza), context_with(occupants));
+        let decision = if kind == AccessKind::Entering {
+            room.run(invocation)
+        } else {
+            invocation.since = InterfaceVersion::V0_2;
+            // A rule about capacity says nothing against the person. An empty room would not do, because many rules
+            // give its first visitor more rights.
+            invocation.fallback_context = (occupants > 1).then(|| context_with(1));
+            // A script that greets or counts those who enter must not do so for each page of the archive.
+            room.decide(invocation)
+        };
         *join_terms = JoinTerms::from_hook_result(&decision.returned).unwrap_or_default();
+        if kind == AccessKind::Subscription && decision.is_refusal_doubtful {
+            join_terms.is_suspended = true;
+            return FilterVerdict::Pass;
+        }
         decision.verdict
     }
 

@@ -4,9 +4,10 @@ use crate::room::{RoomFact, RoomListener, RoomView};
 use serde_json::json;
 use std::collections::HashSet;
 use stentor_engine::EntityKey;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
-use stentor_entity_core::room_model::RoomAffiliation;
+use stentor_entity_core::room_model::{RoomAffiliation, is_subject};
 use stentor_entity_core::stanza::notification_filter::message_notification_kind;
 use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -33,7 +34,7 @@ impl RoomListener for RoomWebhooks {
                 WebhookEventKind::RoomDestroyed,
                 json!({ "room": room.jid().as_str() }),
             )),
-            RoomFact::Stored { by, message, archive_id } => room.emit_message_event(by, message, archive_id),
+            RoomFact::Stored { by, message, archive_id } => room.emit_message_events(by, message, archive_id),
             _ => {}
         }
     }
@@ -45,15 +46,21 @@ impl RoomListener for RoomWebhooks {
 
 impl RoomView<'_, RoomWebhooks> {
     /// Emits the events for a message of this person that the room has stored.
-    pub(super) fn emit_message_event(&mut self, by: &BareJid, message: &Stanza, archive_id: Option<&str>) {
+    fn emit_message_events(&mut self, by: &BareJid, message: &Stanza, archive_id: Option<&str>) {
         // A backend may show the event to members, so an anonymous room keeps the author secret.
         let author = if self.config().is_non_anonymous { Some(by.as_str()) } else { None };
         let room = self.jid().to_string();
-        if self.hosts().has_webhook(WebhookEventKind::RoomMessage, self.jid().domain()) {
-            let data = message_data(message, archive_id, json!({ "room": room, "author": author }));
-            self.emit_event(
-                EventDraft::new(WebhookEventKind::RoomMessage, data).with_text(EventText::Message(message)),
-            );
+        let mut emit = |kind, text, only_for| {
+            if self.hosts().has_webhook(kind, self.jid().domain()) {
+                let data = message_data(message, archive_id, json!({ "room": room, "author": author }));
+                self.emit_event(EventDraft { only_for, ..EventDraft::new(kind, data).with_text(text) });
+            }
+        };
+        if is_subject(message) {
+            emit(WebhookEventKind::RoomSubject, EventText::Subject(message), None);
+            emit(WebhookEventKind::RoomMessage, EventText::Message(message), Some(InterfaceVersion::V0_2));
+        } else {
+            emit(WebhookEventKind::RoomMessage, EventText::Message(message), None);
         }
         if !self.hosts().has_webhook(WebhookEventKind::RoomMessageOffline, self.jid().domain())
             || message_notification_kind(message).is_none()
@@ -82,7 +89,7 @@ impl RoomView<'_, RoomWebhooks> {
         let members = members.filter(|user| self.check_access(user).is_ok());
         let mut batches = Vec::<Vec<String>>::new();
         let mut bytes = 0;
-        for user in members.chain(self.subscribers().all().keys()) {
+        for user in members.chain(self.subscribers().active()) {
             let is_present = self.occupants().clients().of_user(user).next().is_some();
             if user.local().is_none() || user == author || is_present || !seen.insert(user) {
                 continue;

@@ -2,7 +2,7 @@
 //! room but is not there, the room forwards the message by reliable delivery. The mention contains the person's bare
 //! JID, or the room's address with the person's nickname.
 
-use crate::room::{RoomFact, RoomListener, RoomView};
+use crate::room::{AccessKind, RoomFact, RoomListener, RoomView};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::InternalElement;
@@ -54,7 +54,9 @@ impl RoomListener for MentionListener {
             return false;
         };
         let user = from.to_bare();
-        if room.is_member(&user) && matches!(room.authorize_person(&user, stanza), Some(Ok(()))) {
+        if room.is_member(&user)
+            && matches!(room.authorize_person(&user, AccessKind::Other, stanza), Some(Ok(_)))
+        {
             room.send_unless_retracted(user, mention);
         }
         true

@@ -29,7 +29,7 @@ pub(crate) use listener::RoomListener;
 pub(crate) use occupants::JoinRequest;
 pub(crate) use readers::{RoomSubscriber, RoomSubscribers};
 pub(crate) use requests::RoomRequest;
-pub(crate) use rights::{AccessRequest, Participant, check_role_change};
+pub(crate) use rights::{AccessKind, AccessRequest, Participant, check_role_change};
 pub(crate) use stentor_entity_core::stanza::response::IqResponse;
 pub(crate) use view::RoomView;
 

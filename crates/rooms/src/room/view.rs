@@ -1,5 +1,6 @@
 //! A listener's view of a room, and the actions that the listener can trigger.
 
+use super::AccessKind;
 use super::lifecycle::RoomLifecycle;
 use super::listener::{RoomListener, listener_index};
 use super::messages::RoomHistory;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use stentor_engine::{Effects, EntityKey, LogId, Now, QueryResult, StoreQuery};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::ReliableDelivery;
+use stentor_entity_core::room_model::JoinTerms;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
 use stentor_entity_core::stanza::response::StanzaResult;
 use stentor_entity_core::state::{ListenerEffects, READS_MAX};
@@ -116,8 +118,13 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     }
 
     /// Decides whether a person has access, by the response to [`Self::request_claims`]. `None` if that is parked.
-    pub(crate) fn authorize_person(&mut self, user: &BareJid, response: &Stanza) -> Option<StanzaResult> {
-        self.room.authorize_person(self.now, user, response, self.out.effects)
+    pub(crate) fn authorize_person(
+        &mut self,
+        user: &BareJid,
+        kind: AccessKind,
+        response: &Stanza,
+    ) -> Option<Result<JoinTerms, StanzaError>> {
+        self.room.authorize_person(self.now, user, kind, response, self.out.effects)
     }
 
     pub(crate) fn subscribers(&self) -> &RoomSubscribers {

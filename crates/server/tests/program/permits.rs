@@ -313,3 +313,30 @@ fn script_decides_again_when_a_page_is_used_from_another_address() {
     }
     console.stop(&[PASSWORD]);
 }
+
+#[test]
+fn login_hook_decides_about_pages_by_the_release_for_which_it_was_written() {
+    let console = ConsoleFixture::with(account::ON);
+    console.run(&format!("admin add {JULIET} --role read"), "");
+    let only_scram = "not it.mechanism:match('^SCRAM')";
+    for (written_for, refuses, expected) in [
+        ("'0.1'", "true", [true, true]),
+        ("'0.2'", only_scram, [false, false]),
+        // The page of an account admits whom the script would admit with an app.
+        ("nil", only_scram, [true, false]),
+        ("nil", "not in_network(it.address, '192.0.2.0/24')", [false, false]),
+        ("nil", "it.mechanism == 'account-page'", [false, true]),
+    ] {
+        let rule = format!(
+            "written_for = {written_for} function login(it) if {refuses} then return refuse() end end"
+        );
+        scripts::install(&console.server, &rule, "");
+        let is_in = [
+            AccountBrowser::log_in(&console, JULIET, PASSWORD).is_some(),
+            log_in_to_console(&console, JULIET).is_some(),
+        ];
+        assert_eq!(is_in, expected, "{rule}");
+    }
+    scripts::install(&console.server, "function login() end", "");
+    console.stop(&[PASSWORD]);
+}

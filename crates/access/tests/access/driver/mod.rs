@@ -151,7 +151,7 @@ impl Driver {
     fn remember_marker_id(&mut self, event: &Value) {
         let data = &event["data"];
         let id = match event["type"].as_str() {
-            Some("room.message") => data["archive_id"].as_str(),
+            Some("room.message" | "room.subject") => data["archive_id"].as_str(),
             Some("message.received") if data["from"].as_str().is_some_and(|from| !from.contains('@')) => {
                 data["message_id"].as_str()
             }

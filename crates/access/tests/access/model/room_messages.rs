@@ -36,8 +36,10 @@ impl Model {
         let message = RoomMessage { token: self.token, is_text, is_subject: content.is_none(), corrects };
         self.room_mut(room).log.push(message);
         self.current_secret().is_anonymous = !self.room(room).has(Setting::NonAnonymous);
-        if is_text || message.is_subject {
+        if is_text {
             self.expect(Destination::Webhook("room.message"));
+        } else if message.is_subject {
+            self.expect(Destination::Webhook("room.subject"));
         }
         for person in Person::ALL {
             self.say_to(person, by, room, message);

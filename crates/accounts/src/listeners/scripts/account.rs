@@ -7,12 +7,13 @@ use crate::user::{
 use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_engine::ForwardOutcome;
+use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{
     ClaimsRequest, LoginCheck, LoginClaims, RegistrationCheck, ScriptHookRequest, ScriptServiceRequest,
     ScriptServiceResponse,
 };
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::scripts::{
     HookDecision, HookInvocation, RECORD_PREFIX, Script, ScriptHook, ScriptRunner, ScriptWriter,
     event_argument,
@@ -75,7 +76,7 @@ impl AccountListener for AccountScripts {
                     .and_then(Value::as_str)
                     .is_some_and(|from| account.hosts().serves(from)) => {}
             AccountFact::EventEmitted(change) => {
-                let predicate = |script: &Script| script.manifest.events.contains(&change.kind);
+                let predicate = |script: &Script| script.manifest.wants(change);
                 if account.hosts().scripts.iter().any(|script| predicate(script)) {
                     account.run(HookInvocation {
                         predicate: &predicate,
@@ -281,10 +282,32 @@ impl<'a> AccountScriptsView<'a> {
         self.out.relay(target, Stanza::iq(IqType::Result, "count").with_to(owner.clone()).with(&response));
     }
 
+    fn login_invocation<'r>(&self, login: &LoginCheck, request: &'r Stanza) -> HookInvocation<'r> {
+        let is_guest = BareJid::parse(&login.account).is_ok_and(|jid| is_guest(&jid));
+        let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
+        let context_with = |mechanism: &str| {
+            json!({
+                "account": login.account, "address": login.address, "mechanism": mechanism, "is_guest": is_guest,
+                "age": age, "groups": self.all_listeners().groups(), "claims": self.claims(),
+            })
+        };
+        let mut invocation =
+            HookInvocation::new(&[ScriptHook::Login], Some(request), context_with(&login.mechanism));
+        if [LoginCheck::CONSOLE, LoginCheck::ACCOUNT_PAGE].contains(&&*login.mechanism) {
+            invocation.since = InterfaceVersion::V0_2;
+        }
+        // That page offers nothing that an app with the same password could not do. The console does.
+        if login.mechanism == LoginCheck::ACCOUNT_PAGE {
+            invocation.fallback_context = Some(context_with("SCRAM-SHA-256"));
+        }
+        invocation
+    }
+
     fn run_request_hook(&mut self, request: &Stanza) -> HandlerResult {
         let payload = request.payload();
         let namespace = payload.as_ref().map_or("", |payload| payload.namespace());
-        let (hook, hook_context) = match stentor_entity_core::protocol::IqPayload::decode(payload.as_ref()) {
+        let invocation_of = |hooks, context| HookInvocation::new(hooks, Some(request), context);
+        let invocation = match IqPayload::decode(payload.as_ref()) {
             Some(ScriptHookRequest::LoginClaims(LoginClaims { json })) => return self.store_claims(&json),
             Some(ScriptHookRequest::RegistrationCheck(RegistrationCheck {
                 account,
@@ -292,33 +315,20 @@ impl<'a> AccountScriptsView<'a> {
                 is_invited,
             })) => {
                 let name = account.split('@').next();
-                (
-                    ScriptHook::Register,
-                    json!({ "account": account, "name": name, "address": address, "is_invited": is_invited }),
-                )
+                let context =
+                    json!({ "account": account, "name": name, "address": address, "is_invited": is_invited });
+                invocation_of(&[ScriptHook::Register], context)
             }
             Some(ScriptHookRequest::LoginCheck(_)) if self.is_removed_account() => {
                 return Err(StanzaCondition::NotAuthorized.into());
             }
-            Some(ScriptHookRequest::LoginCheck(LoginCheck { account, address, mechanism })) => {
-                let is_guest = BareJid::parse(&account).is_ok_and(|jid| is_guest(&jid));
-                let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
-                let hook_context = json!({
-                    "account": account, "address": address, "mechanism": mechanism, "is_guest": is_guest,
-                    "age": age, "groups": self.all_listeners().groups(), "claims": self.claims(),
-                });
-                (ScriptHook::Login, hook_context)
-            }
-            None => (ScriptHook::Request, self.hook_context(None)),
+            Some(ScriptHookRequest::LoginCheck(login)) => self.login_invocation(&login, request),
+            None => HookInvocation {
+                predicate: &|script| script.manifest.namespaces.iter().any(|declared| declared == namespace),
+                ..invocation_of(&[ScriptHook::Request], self.hook_context(None))
+            },
         };
-        let predicate = |script: &Script| {
-            hook != ScriptHook::Request
-                || script.manifest.namespaces.iter().any(|declared| declared == namespace)
-        };
-        let decision = self.run(HookInvocation {
-            predicate: &predicate,
-            ..HookInvocation::new(&[hook], Some(request), hook_context)
-        });
+        let decision = self.run(invocation);
         match (decision.result(), decision.verdict) {
             (_, FilterVerdict::Reject(error)) => Err(error),
             (_, FilterVerdict::Wait) => Ok(HandlerResponse::Deferred),

@@ -42,18 +42,25 @@ impl ReliableDelivery {
         event_draft: EventDraft<'_>,
         effects: &mut Effects,
     ) {
-        let EventDraft { kind, data, text, identity, receiver } = event_draft;
+        let EventDraft { kind, text, .. } = event_draft;
         let source = self.key.clone();
         let domain = source.jid().domain();
-        let named = hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == receiver.as_ref());
-        let mut webhooks = hosts.webhooks_for(kind, domain).chain(named).peekable();
-        if webhooks.peek().is_none() {
+        let named =
+            hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == event_draft.receiver.as_ref());
+        let subscribed =
+            hosts.webhooks_for(kind, domain).filter(|webhook| event_draft.is_for(webhook.written_for));
+        let webhooks: Vec<_> = subscribed.chain(named).collect();
+        if webhooks.is_empty() {
             return;
         }
         // The ids of a log outlive its owner, so a name that is used again repeats no id.
-        let identity = identity.unwrap_or_else(|| format!("{} {}", self.tail().0, now.unix));
-        let mut event =
-            WebhookEvent::new(kind.name(), &format!("{} {identity}", source.jid()), now.unix, data);
+        let identity = event_draft.identity.unwrap_or_else(|| format!("{} {}", self.tail().0, now.unix));
+        let mut event = WebhookEvent::new(
+            kind.name(),
+            &format!("{} {identity}", source.jid()),
+            now.unix,
+            event_draft.data,
+        );
         event.domain = Some(hosts.host_of_source(domain).to_owned());
         for webhook in webhooks {
             let Some(queue) = webhook.queue_for(&source) else { continue };

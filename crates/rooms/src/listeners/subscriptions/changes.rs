@@ -5,17 +5,15 @@ use crate::room::{RoomLifecycle, RoomSubscriber};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::{
-    RoomLogRange, RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck,
-    SubscriptionActor,
+    RoomLogRange, RoomSubscription, RoomSubscriptionEnd, SubscriptionActor,
 };
 use stentor_entity_core::room_model::SUBSCRIBER_PREFIX;
 use stentor_entity_core::room_model::collection::ROOM;
-use stentor_entity_core::scripts::ScriptHook;
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
 use stentor_entity_core::state::stored;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaErrorType, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Subscribers of one room.
 const SUBSCRIBERS_MAX: usize = 10_000;
@@ -52,7 +50,16 @@ impl RoomMucSubView<'_> {
         }
         let confirmed =
             self.all.all().get(user).map_or(self.last_message(), |subscriber| subscriber.confirmed);
-        let subscriber = RoomSubscriber { person: user.to_string(), nick, nodes, confirmed };
+        if self.is_suspended(user) {
+            self.end_check(user);
+        }
+        self.put_subscriber(
+            user,
+            RoomSubscriber { person: user.to_string(), nick, nodes, suspended_after: None, confirmed },
+        );
+    }
+
+    pub(super) fn put_subscriber(&mut self, user: &BareJid, subscriber: RoomSubscriber) {
         self.out.put(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"), stored::encode(&subscriber));
         self.all.insert(user.clone(), subscriber);
     }
@@ -84,7 +91,9 @@ impl RoomMucSubView<'_> {
         }
         let mut ends = self.take_unconfirmed_ends();
         for (subscriber, user) in ended {
-            let last_readable = self.end_check(&user).unwrap_or(self.last_message());
+            let unchecked_after = self.end_check(&user);
+            let last_readable =
+                subscriber.suspended_after.map(LogId).or(unchecked_after).unwrap_or(self.last_message());
             let last = self.lifecycle().exists().then_some(last_readable);
             self.out.delete(ROOM, format!("{SUBSCRIBER_PREFIX}{user}"));
             self.publish_subscriber("unsubscribe", &subscriber.nick);
@@ -136,66 +145,6 @@ impl RoomMucSubView<'_> {
             ChangeNotice::None => Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user),
             ChangeNotice::Event => self.stored_notice(user, &event, None),
             ChangeNotice::Text => self.stored_notice(user, &event, Some(text)),
-        }
-    }
-
-    /// Lets changed scripts decide about each subscriber. An occupant is asked at each visit, but a subscription lasts.
-    pub(super) fn recheck_if_scripts_changed(&mut self) {
-        let are_changed = self.record_scripts() && self.needs_claims();
-        // The previous entity of the room was lost during a check.
-        let interrupted = if self.unchecked.is_empty() { self.progress.unchecked_after } else { None };
-        if (!are_changed && interrupted.is_none()) || self.all.all().is_empty() {
-            return;
-        }
-        let last = interrupted.map_or(self.last_message(), LogId);
-        self.progress.unchecked_after.get_or_insert(last.0);
-        self.put_progress();
-        for user in self.all.all().keys().cloned().collect::<Vec<_>>() {
-            self.request_claims(&user, &SubscriberCheck {}.to_element());
-            self.unchecked.entry(user).or_insert(last);
-        }
-    }
-
-    /// Stops holding messages back from a subscriber. Returns the last one before that began, if it had.
-    fn end_check(&mut self, user: &BareJid) -> Option<LogId> {
-        let last = self.unchecked.remove(user)?;
-        if self.unchecked.is_empty() {
-            self.progress.unchecked_after = None;
-            if self.lifecycle().exists() {
-                self.put_progress();
-            }
-        }
-        Some(last)
-    }
-
-    /// Stores which scripts decide about access. Returns true if they have changed.
-    fn record_scripts(&mut self) -> bool {
-        let scripts = self.hosts().scripts_for(ScriptHook::RoomEnter, self.jid().domain());
-        let digests: Vec<_> = scripts.map(|script| script.digest.clone()).collect();
-        if digests == self.progress.scripts {
-            return false;
-        }
-        self.progress.scripts = digests;
-        self.put_progress();
-        true
-    }
-
-    /// Ends a subscription if the scripts refuse the person with these claims. A script that fails ends none.
-    pub(super) fn recheck_subscriber(&mut self, user: BareJid, claims: &Stanza) {
-        if !self.all.all().contains_key(&user) {
-            return;
-        }
-        let Some(verdict) = self.authorize_person(&user, claims) else { return };
-        if verdict.is_err_and(|error| error.kind != StanzaErrorType::Wait) {
-            self.unsubscribe([user], ChangeNotice::Text);
-            return;
-        }
-        let last = self.last_message();
-        let has_missed = self.end_check(&user).is_some_and(|notified| notified < last);
-        // The notice must not overtake the end of an earlier subscription. The next poll takes its place.
-        if has_missed && !self.unconfirmed_ends.contains_key(&user) {
-            let notice = RoomLogTailNotice { id: last }.to_message(self.jid(), &user);
-            self.out.relay(EntityKey::User(user), notice);
         }
     }
 }

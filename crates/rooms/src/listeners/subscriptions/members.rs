@@ -2,7 +2,7 @@
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
-use crate::room::RoomLifecycle;
+use crate::room::{AccessKind, RoomLifecycle};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::PendingMember;
 use stentor_entity_core::room_model::RoomAffiliation;
@@ -80,7 +80,9 @@ impl RoomMucSubView<'_> {
 
     /// Continues to subscribe a member, whose account has sent its claims.
     pub(super) fn resume_member(&mut self, user: &BareJid, pending: &PendingMember, claims: &Stanza) {
-        if self.can_subscribe_member(user) && matches!(self.authorize_person(user, claims), Some(Ok(()))) {
+        if self.can_subscribe_member(user)
+            && matches!(self.authorize_person(user, AccessKind::Other, claims), Some(Ok(_)))
+        {
             self.subscribe_member(user, pending);
         }
     }

@@ -3,6 +3,7 @@
 
 mod changes;
 mod members;
+mod recheck;
 mod requests;
 mod room;
 mod transfer;

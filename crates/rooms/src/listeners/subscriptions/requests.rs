@@ -148,7 +148,7 @@ impl RoomMucSubView<'_> {
     fn list_subscribers(&self, from: &Jid) -> IqResult {
         let all = self.subscribers().all();
         let is_moderator = self.is_moderator(from);
-        if !is_moderator && !all.contains_key(&from.to_bare()) {
+        if !is_moderator && self.subscribers().get_active(&from.to_bare()).is_none() {
             return Err(StanzaCondition::Forbidden.into());
         }
         let has_addresses = is_moderator || self.config().is_non_anonymous;

@@ -34,23 +34,25 @@ pub(crate) struct RoomMucSub {
     pub(super) all: RoomSubscribers,
     pub(super) progress: MucSubProgress,
     /// The subscribers about whom changed scripts have not decided yet, each with the last message before the change.
-    /// They are sent nothing meanwhile.
+    /// They are sent nothing meanwhile. Suspended subscribers stay here.
     pub(super) unchecked: BTreeMap<BareJid, LogId>,
     /// The accounts that may not know yet that a subscription has ended, each with the outbox entry that tells them.
     pub(super) unconfirmed_ends: BTreeMap<BareJid, LogId>,
+    /// When the scripts may be asked about the suspended subscribers again, on the monotonic clock.
+    pub(super) next_suspended_check: u64,
     is_polling: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct MucSubProgress {
-    /// All accounts were notified of the messages up to here.
-    told: u64,
+    /// All accounts that are not suspended were notified of the messages up to here.
+    pub told: u64,
     /// True if the setting that subscribes members was applied to the members of that moment.
     pub has_members: bool,
     /// The digests of the scripts that have admitted the subscribers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scripts: Vec<String>,
-    /// The last message before those scripts, until they have decided about all subscribers.
+    /// The last message before those scripts, until they have admitted all subscribers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked_after: Option<u64>,
 }
@@ -126,6 +128,13 @@ impl RoomListener for RoomMucSub {
     }
 
     fn intercept(room: &mut RoomMucSubView<'_>, stanza: &Stanza) -> bool {
+        let is_from_suspended = |from: &Jid| room.is_suspended(&from.to_bare());
+        if !room.unchecked.is_empty()
+            && stanza.child_in(NS).is_none()
+            && stanza.from().is_some_and(is_from_suspended)
+        {
+            room.recheck_suspended_if_due();
+        }
         if stanza.kind() == StanzaKind::Iq {
             return room.handle_request(stanza);
         }
@@ -165,7 +174,14 @@ impl RoomListener for RoomMucSub {
         if room.all.all().is_empty() {
             return;
         }
-        if room.all.all().values().all(|subscriber| subscriber.confirmed.max(told) >= last) {
+        room.recheck_suspended_if_due();
+        let is_notified = |subscriber: &RoomSubscriber| subscriber.confirmed.max(told) >= last;
+        if room
+            .all
+            .all()
+            .values()
+            .all(|subscriber| is_notified(subscriber) || subscriber.suspended_after.is_some())
+        {
             room.progress.told = last.0;
             room.put_progress();
             return;
@@ -194,6 +210,15 @@ impl RoomMucSubView<'_> {
         if !std::mem::replace(&mut self.is_polling, true) {
             self.out.set_timer(milliseconds, 0);
         }
+    }
+
+    /// Polls until all accounts have confirmed the messages after this one, which one of them has not been notified of.
+    pub(super) fn poll_after(&mut self, notified: LogId) {
+        if notified.0 < self.progress.told {
+            self.progress.told = notified.0;
+            self.put_progress();
+        }
+        self.schedule_poll(POLL_INTERVAL);
     }
 
     pub(super) fn put_progress(&mut self) {

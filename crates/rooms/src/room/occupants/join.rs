@@ -6,7 +6,7 @@ use super::table::{OccupantClient, OccupantSession};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::room::lifecycle::RoomLifecycle;
-use crate::room::{AccessRequest, Room};
+use crate::room::{AccessKind, AccessRequest, Room};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::RoomCreators;
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
@@ -154,8 +154,8 @@ impl Room {
             self.check_join(now, join)?;
         }
         let JoinRequest { user, address, stanza, .. } = join;
-        let request = AccessRequest { user, nick: address.resource(), is_entering: true, stanza };
-        let Some(JoinTerms { affiliation, settings }) = self.authorize(now, request, effects)? else {
+        let request = AccessRequest { user, nick: address.resource(), kind: AccessKind::Entering, stanza };
+        let Some(JoinTerms { affiliation, settings, .. }) = self.authorize(now, request, effects)? else {
             return Ok(false);
         };
         if let Some(affiliation) = affiliation {
@@ -453,7 +453,7 @@ impl Room {
         effects: &mut Effects,
     ) -> bool {
         let user = &from.to_bare();
-        let request = AccessRequest { user, nick: address.resource(), is_entering: false, stanza };
+        let request = AccessRequest { user, nick: address.resource(), kind: AccessKind::Other, stanza };
         match self.check_nick(user, address).and_then(|()| self.authorize(now, request, effects)) {
             Ok(Some(_)) => {}
             Ok(None) => return false,

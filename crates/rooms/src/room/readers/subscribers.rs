@@ -12,6 +12,10 @@ pub(crate) struct RoomSubscriber {
     pub nick: String,
     /// The wanted nodes, with a bit for each.
     pub nodes: u16,
+    /// Set while the subscription gives no access: the last message that the account may read. The previous release
+    /// ignores it, but checks all subscribers again because of `MucSubProgress::unchecked_after`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspended_after: Option<u64>,
     /// The last message of which the account is known to have been notified.
     #[serde(skip)]
     pub confirmed: LogId,
@@ -31,6 +35,19 @@ impl RoomSubscribers {
 
     pub(crate) fn all(&self) -> &BTreeMap<BareJid, RoomSubscriber> {
         &self.by_jid
+    }
+
+    /// The subscribers who are not suspended.
+    pub(crate) fn active(&self) -> impl Iterator<Item = &BareJid> {
+        self.by_jid
+            .iter()
+            .filter(|(_, subscriber)| subscriber.suspended_after.is_none())
+            .map(|(user, _)| user)
+    }
+
+    /// This subscriber, unless the subscription is suspended.
+    pub(crate) fn get_active(&self, user: &BareJid) -> Option<&RoomSubscriber> {
+        self.by_jid.get(user).filter(|subscriber| subscriber.suspended_after.is_none())
     }
 
     /// The subscriber who has this nickname, or one that looks like it.

@@ -2,7 +2,7 @@
 //!
 //! [`Room::authorize`] decides each request to join, subscribe, change a nickname or read, and each mention. It runs
 //! the scripts, and [`Room::check_access`] for all other rules. Occupants and subscribers always pass these rules,
-//! because the room removes them as soon as they fail one. So a message needs no check of its own.
+//! because the room removes or suspends them as soon as they fail one. So a message needs no check of its own.
 
 use super::RoomActor;
 use crate::room::lifecycle::RoomLifecycle;
@@ -20,6 +20,17 @@ use stentor_entity_core::{HostRules, Hosts};
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError};
 
+/// The occasion of a decision about access.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AccessKind {
+    /// A join, or a request to subscribe. The other kinds get only the verdict of scripts, and none of their effects.
+    Entering,
+    /// An existing subscription, after the scripts or the person's claims have changed.
+    Subscription,
+    /// A new nickname, a mention, a member's automatic subscription, or a request to read.
+    Other,
+}
+
 /// A request for access to a room.
 #[derive(Clone, Copy)]
 pub(crate) struct AccessRequest<'a> {
@@ -27,8 +38,8 @@ pub(crate) struct AccessRequest<'a> {
     pub user: &'a BareJid,
     /// The nickname that the person has, or would have.
     pub nick: &'a str,
-    /// True for a join and a subscription. Other requests get only the verdict of scripts, and none of their effects.
-    pub is_entering: bool,
+    /// What the person would get.
+    pub kind: AccessKind,
     /// The stanza that is parked while a listener waits. If it comes from the person, it has the person's claims.
     pub stanza: &'a Stanza,
 }
@@ -45,6 +56,7 @@ impl Room {
         effects: &mut Effects,
     ) -> Result<Option<JoinTerms>, StanzaError> {
         let user = request.user;
+        let is_entering = request.kind == AccessKind::Entering;
         let current = self.affiliations.effective(user);
         // A script can give a membership, but cannot lift a ban.
         self.check_bans(user, current)?;
@@ -54,11 +66,11 @@ impl Room {
         }
         let is_changeable = current != RoomAffiliation::Owner;
         let affiliation = match terms.affiliation {
-            Some(given) if is_changeable && request.is_entering => given,
+            Some(given) if is_changeable && is_entering => given,
             Some(given) if is_changeable => given.min(current),
             _ => current,
         };
-        if request.is_entering && affiliation < current {
+        if is_entering && affiliation < current {
             self.affiliate_by_script(now, user, affiliation, effects)?;
         }
         self.check_access_as(user, affiliation)?;
@@ -85,12 +97,12 @@ impl Room {
         &mut self,
         now: Now,
         user: &BareJid,
+        kind: AccessKind,
         stanza: &Stanza,
         effects: &mut Effects,
-    ) -> Option<StanzaResult> {
+    ) -> Option<Result<JoinTerms, StanzaError>> {
         let nick = self.usual_nick(user);
-        let request = AccessRequest { user, nick: &nick, is_entering: false, stanza };
-        self.authorize(now, request, effects).map(|terms| terms.map(drop)).transpose()
+        self.authorize(now, AccessRequest { user, nick: &nick, kind, stanza }, effects).transpose()
     }
 
     /// Checks all rules about a person except scripts and the password.
@@ -150,7 +162,8 @@ impl Room {
         {
             return Some(true);
         }
-        self.authorize_person(now, &from.to_bare(), stanza, effects).map(|result| result.is_ok())
+        self.authorize_person(now, &from.to_bare(), AccessKind::Other, stanza, effects)
+            .map(|result| result.is_ok())
     }
 
     /// True if the sender of a request may read the room's messages.

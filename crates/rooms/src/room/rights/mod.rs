@@ -10,7 +10,7 @@ mod privileges;
 mod registration;
 mod voice;
 
-pub(crate) use access::AccessRequest;
+pub(crate) use access::{AccessKind, AccessRequest};
 pub(super) use affiliations::AffiliationTable;
 pub(crate) use participants::{Participant, RoomActor};
 pub(crate) use privileges::{OccupantPrivileges, check_role_change};

@@ -93,7 +93,7 @@ impl Room {
 
     /// A subscriber has the role of their own clients in the room, or else the role with which they would enter.
     fn subscriber(&self, user: &BareJid) -> Option<Participant> {
-        let nick = &self.subscribers().all().get(user)?.nick;
+        let nick = &self.subscribers().get_active(user)?.nick;
         let role = self.occupants.get(nick).map_or_else(|| self.initial_role(user), |occupant| occupant.role);
         Some(Participant {
             user: user.clone(),

@@ -221,7 +221,7 @@ impl Room {
                 && self.occupants.nicks_of(user).is_empty()
         };
         let moderators: Vec<BareJid> =
-            self.subscribers().all().keys().filter(is_absent_moderator).cloned().collect();
+            self.subscribers().active().filter(is_absent_moderator).cloned().collect();
         if moderators.is_empty() {
             return;
         }

@@ -11,12 +11,12 @@ use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_entity_core::{DomainState, HostRules};
 use stentor_scenarios::{Scenario, webhook};
 
-const CAROL: &str = "carol@a.example";
+pub(super) const CAROL: &str = "carol@a.example";
 
-type Step = fn(&mut Scenario);
+pub(super) type Step = fn(&mut Scenario);
 
 /// A hook `room_enter` that admits Alice, and whoever has the claim `may`.
-fn claim_rule(call: &mut HookCall) -> Result<Value, String> {
+pub(super) fn claim_rule(call: &mut HookCall) -> Result<Value, String> {
     let is_admitted = call.context["person"] == "alice@a.example" || call.context["claims"]["may"] == true;
     Ok(if is_admitted { Value::Null } else { json!({ "refuse": "No.", "condition": "forbidden" }) })
 }
@@ -25,7 +25,7 @@ fn installs_script(scenario: &mut Scenario) {
     scenario.installs_script(ScriptHook::RoomEnter, claim_rule);
 }
 
-fn has_claim(scenario: &mut Scenario, account: &str, may: bool) {
+pub(super) fn has_claim(scenario: &mut Scenario, account: &str, may: bool) {
     scenario.command(
         account,
         EntityCommand::Request(LoginClaims { json: json!({ "may": may }).to_string() }.to_iq()),
@@ -53,7 +53,7 @@ fn affiliates(scenario: &mut Scenario, affiliation: &str) {
 }
 
 /// Alice's room has the subject `secret`, and a message with that text.
-fn new_scenario() -> Scenario {
+pub(super) fn new_scenario() -> Scenario {
     let mut scenario = Scenario::archiving();
     scenario.changes_profile(|profile| profile.has_provider = true);
     scenario.come_online(&[A, B, C]);
@@ -65,7 +65,7 @@ fn new_scenario() -> Scenario {
 }
 
 /// The ways in which Carol would get the text `secret`.
-const ENTRANCES: &[(&str, Step)] = &[
+pub(super) const ENTRANCES: &[(&str, Step)] = &[
     ("join", |scenario| scenario.sends(C, &join("carol"))),
     ("subscribe", |scenario| scenario.sends(C, &request("nick='carol'", &["messages"]))),
     ("subscription by a moderator", |scenario| {
@@ -116,7 +116,7 @@ const RULES: &[(&str, Step, bool, bool)] = &[
     ),
 ];
 
-fn gets_secret(scenario: &mut Scenario) -> bool {
+pub(super) fn gets_secret(scenario: &mut Scenario) -> bool {
     scenario.sends(A, &says("secret again"));
     let got = scenario.take(C).concat();
     assert!(!got.contains("urn:stentor"), "{got}");

@@ -26,6 +26,7 @@ mod remote_lists;
 mod remote_occupants;
 mod remote_rooms;
 mod room_search;
+mod script_versions;
 mod settings;
 mod subscribers;
 mod takeovers;

@@ -3,6 +3,7 @@
 use super::*;
 use serde_json::json;
 use std::collections::BTreeSet;
+use stentor_entity_core::InterfaceVersion;
 
 const ROOM: &str = "ball@rooms.a.example";
 
@@ -85,15 +86,29 @@ fn anonymous_room_keeps_the_author_secret() {
 }
 
 #[test]
-fn subject_is_a_message_that_nobody_misses() {
-    let mut scenario = ball(&[]);
-    let kinds = [WebhookEventKind::RoomMessage, WebhookEventKind::RoomMessageOffline];
-    scenario
-        .has_webhooks(&[stentor_entity_core::webhooks::Webhook { has_text: true, ..webhook(HOOK, &kinds) }]);
-    scenario.sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));
-    let events = scenario.receives(HOOK);
-    assert_eq!(each(&events, "/type"), ["room.message"]);
-    assert!(each(&events, "/data/xml")[0].contains("<subject>a</subject>"), "{events:#?}");
+fn subject_has_its_own_event_and_is_a_message_only_for_receivers_of_0_2() {
+    use WebhookEventKind::{RoomMessage, RoomMessageOffline, RoomSubject};
+    for (written_for, kinds, expected) in [
+        (None, &[RoomMessage, RoomMessageOffline][..], &[][..]),
+        (Some(InterfaceVersion::V0_1), &[RoomMessage], &[]),
+        (Some(InterfaceVersion::V0_2), &[RoomMessage, RoomMessageOffline], &["room.message"]),
+        (Some(InterfaceVersion::V0_3), &[RoomMessage, RoomSubject], &["room.subject"]),
+    ] {
+        let mut scenario = ball(&[]);
+        scenario.has_webhooks(&[stentor_entity_core::webhooks::Webhook {
+            has_text: true,
+            written_for,
+            ..webhook(HOOK, kinds)
+        }]);
+        scenario
+            .sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));
+        let events = scenario.receives(HOOK);
+        assert_eq!(each(&events, "/type"), expected, "{written_for:?}");
+        for event in events {
+            assert!(event["data"]["xml"].as_str().unwrap().contains("<subject>a</subject>"), "{event}");
+            assert_eq!(event["data"]["subject"] == "a", event["type"] == "room.subject", "{event}");
+        }
+    }
 }
 
 #[test]
