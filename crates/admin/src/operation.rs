@@ -158,15 +158,18 @@ impl OperationMetadata {
 }
 
 /// The operation succeeded, and its changes are on disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Done {
     /// Always true.
     pub done: bool,
+    /// The ways in which the result differs from the request, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl Done {
     /// The result of an operation that has no other output.
-    pub const OK: OperationResult = Ok(Self { done: true });
+    pub const OK: OperationResult = Ok(Self { done: true, warnings: Vec::new() });
 }
 
 /// A page of a list. `P` says how to ask for the next one, and describes the page in the API.

@@ -93,6 +93,6 @@ pub use hosts::{
     RouteTarget, ServicesByHost, UserLimits,
 };
 pub use interface_version::InterfaceVersion;
-pub use node_model::options::check_node_option_range;
+pub use node_model::options::node_option_range_warning;
 pub use stanza::xep_0004_forms;
 pub use stanza::xep_0452_mentions::mentioning_message;

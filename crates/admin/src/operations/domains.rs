@@ -144,9 +144,9 @@ impl Operation for Add {
                 }
             }
         }
-        cli_session.output.print(&Done { done: true }, |_| {
-            self.format_output(&DomainCreationReport { warnings: Vec::new() })
-        })
+        cli_session
+            .output
+            .print(&Done::OK?, |_| self.format_output(&DomainCreationReport { warnings: Vec::new() }))
     }
 }
 

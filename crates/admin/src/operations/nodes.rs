@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::check_node_option_range;
+use stentor_entity_core::node_option_range_warning;
 use stentor_entity_core::xep_0004_forms::{self as forms, FormField};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -45,9 +45,10 @@ impl Operation for Create {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        let mut warnings = Vec::new();
         for option in &self.options {
             validate_text(&option.to_string())?;
-            check_node_option_range(&option.name, &option.value).map_err(ControlError::refused)?;
+            warnings.extend(node_option_range_warning(&option.name, &option.value));
         }
         let default = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("default", ns::PUBSUB_OWNER);
         let default = send_request(context, &self.jid, IqType::Get, default).await?;
@@ -82,11 +83,13 @@ impl Operation for Create {
         });
         let form = forms::write("submit", &format!("{}#node_config", ns::PUBSUB), fields);
         let create = verb(ns::PUBSUB, "create", &self.node)?.close().open("configure", ns::PUBSUB);
-        send_request(context, &self.jid, IqType::Set, create.child(form.root())).await.and(Done::OK)
+        send_request(context, &self.jid, IqType::Set, create.child(form.root())).await?;
+        Ok(Done { done: true, warnings })
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the node is created".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        let warnings = done.warnings.iter().map(|warning| format!("warning: {warning}"));
+        ["the node is created".to_owned()].into_iter().chain(warnings).collect()
     }
 }
 

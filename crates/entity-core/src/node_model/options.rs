@@ -219,22 +219,16 @@ pub(super) fn treats_zero_as_default(name: &str) -> bool {
     matches!(name, "max_items" | "item_expire")
 }
 
-/// Checks that a service would use an option's number as it is. Clients may send any number, which becomes a value in the
-/// range, because they cannot know each server's limits. An operator should learn of the limit instead.
-///
-/// # Errors
-/// The value is a number outside the option's range. The text names the range.
-pub fn check_node_option_range(name: &str, value: &str) -> Result<(), String> {
+/// The warning for an operator if a service would use another number than this one for an option. A number outside the
+/// range is not refused, because a program cannot know each server's limits.
+pub fn node_option_range_warning(name: &str, value: &str) -> Option<String> {
     let name = name.strip_prefix("pubsub#").unwrap_or(name);
-    let option_type = row(name).map(|option_spec| option_spec.kind(NodeHost::Service));
-    let Some(OptionType::Count(most)) = option_type else { return Ok(()) };
+    let OptionType::Count(most) = row(name)?.kind(NodeHost::Service) else { return None };
     let least = u64::from(name == "max_items");
-    match value.trim().parse::<u64>() {
-        Ok(count) if !(least..=u64::from(most)).contains(&count) => {
-            Err(format!("{name} must be a number from {least} to {most}, or {MAX}"))
-        }
-        _ => Ok(()),
-    }
+    let count = value.trim().parse::<u64>().ok()?;
+    let used = count.clamp(least, most.into());
+    (used != count)
+        .then(|| format!("{name} is {used} instead of {count}, because its range is {least} to {most}"))
 }
 
 /// True if the values ask for nothing that a node lacks, although the table does not have the option.

@@ -18,8 +18,15 @@ fn node_is_managed_through_the_api_alone() {
     let status =
         |operation, jid| api.call_with_token(&api.token, operation, &json!({ "jid": jid, "node": "news" })).0;
     let create = |option| json!({ "jid": JULIET, "node": "news", "options": [option] });
-    for option in ["colour=red", "max_items=0", "pubsub#max_items=50000", "max_payload_size=1000000"] {
-        assert_eq!(api.call_with_token(&api.token, "node.create", &create(option)).0, 422, "{option}");
+    assert_eq!(api.call_with_token(&api.token, "node.create", &create("colour=red")).0, 422);
+    for (option, warning) in [
+        ("max_items=0", "max_items is 1 "),
+        ("pubsub#max_items=50000", "max_items is 10000 "),
+        ("max_payload_size=1000000", "max_payload_size is 196608 "),
+    ] {
+        let done = api.call("node.create", create(option));
+        assert!(done["warnings"][0].as_str().unwrap().starts_with(warning), "{done}");
+        assert_eq!(status("node.delete", JULIET), 200);
     }
     let options = ["title=News", "pubsub#notification_type=normal"];
     api.call("node.create", json!({ "jid": JULIET, "node": "news", "options": options }));
