@@ -121,8 +121,8 @@ async fn run_operation(
     let entry = paged.map_or_else(|| OperationEntry::find(name), Ok)?;
     caller.require_role(&entry.metadata)?;
     let caller = context.admit(caller)?;
-    refuse_parameters_in_query(request.query_string(), entry)?;
     let input = authorized_input(request, body, entry, &caller, context).await?;
+    refuse_parameters_in_query(request.query_string(), entry, &input)?;
     let context = context.clone();
     // The operation continues if the client disconnects.
     let task = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
@@ -173,17 +173,25 @@ async fn authorized_input(
 }
 
 /// Refuses a query string that names a parameter of the operation, which would run without it: `?dry_run=true` would
-/// make real changes. Other keys are ignored, because clients and proxies add their own.
-fn refuse_parameters_in_query(query: &str, entry: &OperationEntry) -> Result<(), ControlError> {
+/// make real changes. Other keys are ignored, because clients and proxies add their own, and so are copies of the
+/// values in the body.
+fn refuse_parameters_in_query(
+    query: &str,
+    entry: &OperationEntry,
+    input: &Value,
+) -> Result<(), ControlError> {
     if query.is_empty() {
         return Ok(());
     }
     let schema = entry.input_schema();
     let Some(parameters) = schema.get("properties").and_then(Value::as_object) else { return Ok(()) };
-    for (key, _) in form_urlencoded::parse(query.as_bytes()) {
+    for (key, value) in form_urlencoded::parse(query.as_bytes()) {
         // The command line spells the same parameter with hyphens.
         let name = key.replace('-', "_");
-        if parameters.contains_key(&name) {
+        let is_copy = input
+            .get(&name)
+            .is_some_and(|given| given.as_str().map_or(given.to_string(), str::to_owned) == value);
+        if parameters.contains_key(&name) && !is_copy {
             return Err(ControlError::bad_request(format!(
                 "the API does not read parameters from the query string; send `{name}` in the JSON body"
             )));

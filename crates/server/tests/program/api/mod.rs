@@ -153,7 +153,11 @@ fn parameter_in_the_query_string_is_refused_and_other_keys_are_ignored() {
         assert_eq!(status, 400, "{query}: {output}");
         assert!(output["error"].as_str().unwrap().contains("send `dry_run` in the JSON body"), "{output}");
     }
-    // None of the refused requests has created the account.
+    let mut dry_run = input.clone();
+    dry_run["dry_run"] = true.into();
+    assert_eq!(api.call_with_token(&api.token, "user.bulk?dry_run=true", &dry_run).0, 200);
+    assert_eq!(api.call_with_token(&api.token, "user.bulk?dry_run=false", &dry_run).0, 400);
+    // None of these requests has created the account.
     assert_eq!(api.call("user.bulk?trace=dry_run&limit=1", input)["created"], 1);
     api.stop();
 }
