@@ -138,12 +138,11 @@ pub(super) fn run(
     // Each kind of event has fields of its own.
     let is_known =
         |key: &str| hook == ScriptHook::Event || key == "claims" || default_context.get(key).is_some();
-    if let Some((key, _)) = fields(with.as_ref()).find(|(key, _)| !is_known(key)) {
+    for (key, _) in fields(with.as_ref()).filter(|(key, _)| !is_known(key)) {
         let known: Vec<_> = fields(Some(&default_context)).map(|(key, _)| key).collect();
-        return Err(usage(format!(
-            "--with has the unknown key {key}; allowed: claims, {}",
-            known.join(", ")
-        )));
+        let warning =
+            format!("--with has the unknown key {key}; a server passes only: claims, {}", known.join(", "));
+        output.print_warning(&warning, None);
     }
     let about = Arc::new(fields(Some(&default_context)).chain(fields(with.as_ref())).collect::<Value>());
     let mut requests = Vec::new();

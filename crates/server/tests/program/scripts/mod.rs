@@ -204,12 +204,14 @@ fn check_and_script_try_report_mistakes() {
     assert!(checked.status.success(), "{printed}");
     assert_contains(&printed, "rule.luau:2: this verdict has no effect");
     assert_contains(&run(&server, "script try rule sent user.enable").unwrap(), "calls user.enable");
+    let tried = server.command(&["script", "try", "rule", "sent", "user.enable", "--with", r#"{"aeg":1}"#]);
+    assert!(tried.status.success());
+    assert_contains(&String::from_utf8_lossy(&tried.stderr), "unknown key aeg");
     for (arguments, expected) in [
         (&["user.enabel"][..], "there is no operation user.enabel"),
         (&["user.remove"], "needs the role administer"),
         (&["s2s.block"], "concerns the whole server"),
         (&["<message id='jdi'><body>user.enable</body></message>"], "unknown field `jdi`"),
-        (&["user.enable", "--with", r#"{"aeg":1}"#], "unknown key aeg"),
     ] {
         let output = server.command(&[&["script", "try", "rule", "sent"][..], arguments].concat());
         assert!(!output.status.success(), "{arguments:?}");
