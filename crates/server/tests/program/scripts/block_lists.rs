@@ -79,7 +79,15 @@ fn lists_follow_their_sources_and_exempt_contacts_and_members() {
     to_node(&mut juliet, "#owner", "<delete node='hashes'/>");
     let server = with_queues(server.kill_and_restart());
     wait_for("the source fails", || run(&server, "overview").unwrap().contains("item-not-found"));
-    assert_contains(&run(&server, "status").unwrap(), "attention: A block list cannot be fetched");
+    assert_eq!(
+        run(&server, "status").unwrap().matches("attention: A block list cannot be fetched").count(),
+        1
+    );
+    let concerns = server.run_json(&["status"])["concerns"].to_string();
+    assert!(
+        concerns.contains(r#""subject":"block-list""#) && concerns.contains(r#""subject":"job""#),
+        "{concerns}"
+    );
     assert_contains(&run(&server, &format!("s2s blocked {TYBALT}")).unwrap(), "is on the list hashes");
     fs::write(&file, &before).unwrap();
     run(&server, "reload").unwrap();
