@@ -1,4 +1,5 @@
-//! Enables an injected bug in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`).
+//! Enables an injected bug in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`), or the
+//! test of earlier releases' programs (`cluster-tests/releases/`).
 //!
 //! The variable `STENTOR_PLANTED` names the bug. Only a program that was compiled for the tests reads it: that needs
 //! the feature `planted` and debug assertions, and a release has neither.
@@ -6,8 +7,10 @@
 use std::cell::Cell;
 use std::sync::LazyLock;
 use stentor_cluster::link::LinkLimits;
-use stentor_engine::{EntityEvent, FromSession, InjectedBugs, PeerCommand, StoreWrite, ToSession, WriteSet};
-use stentor_xmpp::{Jid, StanzaKind, ns};
+use stentor_engine::{
+    EntityCommand, EntityEvent, FromSession, InjectedBugs, PeerCommand, StoreWrite, ToSession, WriteSet,
+};
+use stentor_xmpp::{Jid, Stanza, StanzaKind, ns};
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_runtime::planted";
@@ -43,33 +46,34 @@ static WORDS: LazyLock<Vec<String>> = LazyLock::new(|| {
     words.split(',').map(str::to_owned).collect()
 });
 
-fn is_enabled(name: &str) -> bool {
+/// True if the bug with this name is switched on in this process.
+pub fn is_planted(name: &str) -> bool {
     cfg!(debug_assertions) && WORDS.iter().any(|word| word == name)
 }
 
 /// The bug that is switched on in this process, if any.
 pub fn injected_bug() -> InjectedBugs {
-    BUGS.iter().find(|(name, _)| is_enabled(name)).map(|(_, bug)| *bug).unwrap_or_default()
+    BUGS.iter().find(|(name, _)| is_planted(name)).map(|(_, bug)| *bug).unwrap_or_default()
 }
 
 /// The limits of this process's links.
 pub(crate) fn link_limits() -> LinkLimits {
     let usual = LinkLimits { injected_bugs: injected_bug(), ..LinkLimits::default() };
-    if is_enabled(SMALL_LINKS) { LinkLimits { events_max: SMALL_LINK_EVENTS_MAX, ..usual } } else { usual }
+    if is_planted(SMALL_LINKS) { LinkLimits { events_max: SMALL_LINK_EVENTS_MAX, ..usual } } else { usual }
 }
 
 /// Applies the bugs that change an event on its way to an entity. Returns `None` if it is lost.
 pub(crate) fn corrupt_event(mut event: EntityEvent) -> Option<EntityEvent> {
     match &mut event {
         EntityEvent::Session(_, FromSession::Acknowledged { .. })
-            if is_enabled("IGNORE_ACKNOWLEDGEMENTS") =>
+            if is_planted("IGNORE_ACKNOWLEDGEMENTS") =>
         {
             return None;
         }
-        EntityEvent::Relay(stanza) if is_enabled("DROP_PUSHES") && stanza.has_child("pubsub", ns::PUBSUB) => {
+        EntityEvent::Relay(stanza) if is_planted("DROP_PUSHES") && stanza.has_child("pubsub", ns::PUBSUB) => {
             return None;
         }
-        EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) if is_enabled("REFUSE_SOME_CHATS") => {
+        EntityEvent::Session(_, FromSession::Inbound { stanzas, .. }) if is_planted("REFUSE_SOME_CHATS") => {
             let is_chosen = |id: &str| id.ends_with('0');
             for chat in stanzas
                 .iter_mut()
@@ -78,15 +82,30 @@ pub(crate) fn corrupt_event(mut event: EntityEvent) -> Option<EntityEvent> {
                 chat.set_to(chat.to().and_then(|to| Jid::parse(&format!("nobody@{}", to.domain())).ok()));
             }
         }
+        EntityEvent::Relay(stanza) if is_planted("CHANGE_A_STANZA_ERROR") => {
+            replace(stanza, "registration-required", "forbidden")
+        }
+        EntityEvent::Forward(forward) if is_planted("CHANGE_AN_EVENT") => {
+            replace(&mut forward.stanza, r#""message_id":null"#, r#""message_id":"""#)
+        }
+        EntityEvent::Command(_, EntityCommand::Request(request)) if is_planted("CHANGE_A_HOOK_FIELD") => {
+            replace(request, "'SCRAM", "'scram")
+        }
         _ => {}
     }
     Some(event)
 }
 
+fn replace(stanza: &mut Stanza, from: &str, to: &str) {
+    if let Ok(changed) = Stanza::parse(&String::from_utf8_lossy(&stanza.to_bytes()).replace(from, to)) {
+        *stanza = changed;
+    }
+}
+
 /// Applies the bugs that lose writes.
 pub(crate) fn corrupt_writes(set: &mut WriteSet) {
     injected_bug().corrupt_writes(set);
-    if is_enabled("FORGET_ITEMS") {
+    if is_planted("FORGET_ITEMS") {
         set.writes
             .retain(|write| !matches!(write, StoreWrite::Put { collection, .. } if collection.0 == "items"));
     }
@@ -95,7 +114,7 @@ pub(crate) fn corrupt_writes(set: &mut WriteSet) {
 /// The extra command that the bug of duplicated messages adds to this one.
 pub(crate) fn extra_command(command: &PeerCommand) -> Option<PeerCommand> {
     let PeerCommand::Send(link, stanza) = command else { return None };
-    let is_chosen = is_enabled("SEND_TWICE_TO_SERVERS") && stanza.id().is_some_and(|id| id.ends_with('0'));
+    let is_chosen = is_planted("SEND_TWICE_TO_SERVERS") && stanza.id().is_some_and(|id| id.ends_with('0'));
     is_chosen.then(|| PeerCommand::Send(*link, stanza.clone()))
 }
 
@@ -103,7 +122,7 @@ pub(crate) fn extra_command(command: &PeerCommand) -> Option<PeerCommand> {
 /// swapped with the next stanza.
 pub(crate) fn send_to_session(serial: u64, message: ToSession, send: impl Fn(u64, ToSession)) {
     thread_local!(static HELD: Cell<Option<(u64, ToSession)>> = const { Cell::new(None) });
-    let (true, ToSession::Outbound { stanza, .. }) = (is_enabled("SWAP_WAITING_NOTIFICATIONS"), &message)
+    let (true, ToSession::Outbound { stanza, .. }) = (is_planted("SWAP_WAITING_NOTIFICATIONS"), &message)
     else {
         send(serial, message);
         return;

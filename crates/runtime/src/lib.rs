@@ -50,7 +50,7 @@ pub use backlog::is_behind;
 pub use calls::CallHandler;
 pub use credentials::{AccessVersion, LoginRecords, StoreCredentials};
 pub use federation::{PeerDialer, RemoteDomainHandle};
-pub use injected_bugs::injected_bug;
+pub use injected_bugs::{injected_bug, is_planted};
 pub use local::{
     SessionMessage, increment, is_local, new_session, now, observe, on_reattached, on_session_end,
     remove_session, send, set_session_timer, set_session_user, spawn_at,

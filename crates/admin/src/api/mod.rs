@@ -54,7 +54,11 @@ impl ApiError {
 
 impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
-        Self { status: error.http_status(), kind: json!(error.kind), message: error.message }
+        let status = match error.http_status() {
+            409 if stentor_runtime::is_planted("CHANGE_AN_API_STATUS") => 422,
+            status => status,
+        };
+        Self { status, kind: json!(error.kind), message: error.message }
     }
 }
 

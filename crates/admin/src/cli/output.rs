@@ -32,6 +32,7 @@ impl CliErrorKind {
             Self::Refused(_) => 1,
             Self::Usage => 2,
             Self::Configuration => 3,
+            Self::NotRunning if stentor_runtime::is_planted("CHANGE_AN_EXIT_CODE") => 1,
             Self::NotRunning => 4,
         }
     }
