@@ -16,11 +16,12 @@ use stentor_store::{
 };
 use tokio_postgres::NoTls;
 
-const RELEASES: [&str; 4] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523"];
+const RELEASES: [&str; 5] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523", "847f005"];
 
 /// The format level of a release's data, once it has been opened.
 fn level_of(release: &str) -> FormatLevel {
     match release {
+        "847f005" => FormatLevel::new(4),
         "06ba523" => FormatLevel::new(3),
         "f7c30a5" => FormatLevel::new(2),
         _ => FormatLevel::V1,
@@ -73,16 +74,18 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader, level: FormatLev
         return;
     }
     let occupied = listed(reader, &everywhere(PreloadReason::Occupants));
-    let expected_room = if release == "06ba523" { "club@" } else { "hall@" };
+    let expected_room = match release {
+        "847f005" => "lab@",
+        "06ba523" => "club@",
+        _ => "hall@",
+    };
     assert!(occupied.iter().any(|room| room.starts_with(expected_room)), "{engine}: {occupied:?}");
     assert_eq!(
         listed(reader, &OwnerList::Lookalikes("a1ice@example.org".into())),
         ["alice@example.org"],
         "{engine}"
     );
-    let mut found = Vec::new();
-    export(reader, None, &mut found).unwrap();
-    let found = String::from_utf8(found).unwrap();
+    let found = exported(reader);
     let expected = text(release, "backup.jsonl");
     let found = rows(&found);
     let expected = rows(&expected);
@@ -90,7 +93,14 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader, level: FormatLev
     assert!(found.len() == expected.len() && found.len() > 100, "{engine}: {} rows", found.len());
 }
 
+fn exported(reader: &dyn StoreReader) -> String {
+    let mut bytes = Vec::new();
+    export(reader, None, &mut bytes).unwrap();
+    String::from_utf8(bytes).unwrap()
+}
+
 fn check_first(engine: &str, reader: &dyn StoreReader) {
+    let backup = exported(reader);
     let accounts = ["alice@a.example", "bob@a.example", "carol@a.example"];
     assert_eq!(listed(reader, &OwnerList::Accounts), accounts, "{engine}");
     let mut sending = listed(reader, &everywhere(PreloadReason::Sending));
@@ -115,7 +125,9 @@ fn check_first(engine: &str, reader: &dyn StoreReader) {
             panic!("{engine}: {query_result:?}")
         };
         let bodies = log.iter().map(|row| {
-            let text = String::from_utf8(row.value.to_vec()).unwrap();
+            // A restore compresses the entries, and only an export undoes that.
+            let entry = format!(r#""owner":"{owner}","id":{},"#, row.id.0);
+            let text = backup.lines().find(|line| line.contains(&entry)).unwrap();
             let (_, body) = text.split_once("<body>").unwrap();
             body.split_once("</body>").unwrap().0.to_owned()
         });
@@ -201,7 +213,7 @@ fn old_database_is_migrated() {
 #[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
     let server = mongo::MongoTestServer::shared();
-    for release in ["f7c30a5", "06ba523"] {
+    for release in ["f7c30a5", "06ba523", "847f005"] {
         let database = server.own_database();
         let router = server.router();
         let commands = unpacked(release, "mongodb.bson");
