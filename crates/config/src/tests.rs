@@ -42,12 +42,8 @@ fn default_with_hosts_of(config: &Config) -> Config {
     });
     expected.push_apps = named.collect();
     let given = config.webhooks.iter().cloned();
-    let named = given.map(|WebhookConfig { name, url, secret_file, authority, .. }| WebhookConfig {
-        name,
-        url,
-        secret_file,
-        authority,
-        ..Default::default()
+    let named = given.map(|WebhookConfig { name, url, secret_file, written_for, authority, .. }| {
+        WebhookConfig { name, url, secret_file, written_for, authority, ..Default::default() }
     });
     expected.webhooks = named.collect();
     let given = config.scripts.iter().cloned();

@@ -268,12 +268,16 @@ pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiag
         if webhook.authority.is_some() {
             file_checker.check_ca_files("authority", webhook.authority.as_slice());
         }
-        let knows_subjects =
-            webhook.written_for.is_some() || webhook.events.contains(&WebhookEventKind::RoomSubject);
-        if webhook.events.contains(&WebhookEventKind::RoomMessage) && !knows_subjects {
-            let message = "has room.message, which 0.2 also sent for a new subject. If the receiver needs that, add \
-                           `written_for = \"0.2\"` to the webhook. Otherwise add `written_for = \"0.3\"`";
-            file_checker.report(DiagnosticSeverity::Warning, "events", message.to_owned(), "");
+        if webhook.written_for.is_none() && webhook.events.iter().any(|kind| kind.depends_on_version()) {
+            let message = "is not set, so the receiver gets the notices of rooms as messages, which 0.1 did not send, and \
+                           no room.message for a new subject, which 0.2 sent. Set it to the release for which the \
+                           receiver was written";
+            file_checker.report(
+                DiagnosticSeverity::Warning,
+                "written_for",
+                message.to_owned(),
+                &VERSIONS.allowed(),
+            );
         }
         diagnostics.extend(file_checker.diagnostics);
     }

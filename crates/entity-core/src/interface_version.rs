@@ -9,7 +9,7 @@ pub enum InterfaceVersion {
     /// `room_enter` decides only about entering, and `login` only about apps. Long integers are rounded.
     V0_1,
     /// `room_enter` also decides about reading, and `login` about web pages. Long integers are strings. A room's new
-    /// subject is a `room.message`.
+    /// subject is a `room.message`, and its notices are messages with events.
     V0_2,
     /// A new subject is only a `room.subject`.
     V0_3,

@@ -2,7 +2,7 @@
 //! a call, and a call has the same result on every thread and member.
 
 use parking_lot::Mutex;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -32,6 +32,8 @@ struct CompiledCode {
     file: String,
     bytecode: Vec<u8>,
     options: Json,
+    /// True if the script was written for 0.1.
+    rounds_integers: bool,
 }
 
 /// A compiled script.
@@ -69,8 +71,6 @@ struct LuauInterpreter {
     main_chunk: Function,
     /// The script's own globals. Lookups fall back to the standard globals, which are read-only.
     globals: Table,
-    /// The script's `options` with [`RoundedIntegers`].
-    rounded_options: OnceCell<Value>,
     stanza: AnyUserData,
     running: Rc<RunningCall>,
     lua: Lua,
@@ -80,6 +80,9 @@ impl LuauInterpreter {
     fn new(code: &CompiledCode) -> Result<Self> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
+        if code.rounds_integers {
+            lua.set_app_data(RoundedIntegers);
+        }
         let running = Rc::new(RunningCall::default());
         functions::install(&lua, &running)?;
         lua.globals().set("options", to_luau(&lua, &code.options, true)?)?;
@@ -108,14 +111,7 @@ impl LuauInterpreter {
                 _ => error,
             })
         });
-        let interpreter = Self {
-            main_chunk,
-            globals: lua.globals(),
-            rounded_options: OnceCell::new(),
-            stanza,
-            running,
-            lua,
-        };
+        let interpreter = Self { main_chunk, globals: lua.globals(), stanza, running, lua };
         // This compiles the file's regular expressions, so that no call pays for that. The next run has the same error.
         let _ = interpreter.with_main_chunk(LOAD_TIME_MAX, || Ok(()));
         Ok(interpreter)
@@ -136,37 +132,19 @@ impl LuauInterpreter {
         }
     }
 
-    /// Runs a call with long integers in the form that its script expects.
-    fn run(&self, code: &CompiledCode, call: HookCall) -> (HookCall, Result<Json>) {
-        match call.script.manifest.written_for {
-            Some(InterfaceVersion::V0_1) => self.run_rounding(code, call),
-            Some(_) => self.run_once(call),
-            // Luau converts a string for arithmetic, but not for a comparison. A call that has failed has no effects.
-            None => match self.run_once(call) {
-                (call, Err(error)) if compares_string_with_number(&error) => {
-                    self.run_rounding(code, call.restarted())
-                }
-                outcome => outcome,
-            },
+    /// Runs a call. A script of unknown version that fails on a long integer as a string gets it as a number instead.
+    fn run(&self, call: HookCall) -> (HookCall, Result<Json>) {
+        let (call, value) = self.run_once(call);
+        // Luau converts a string for arithmetic, but not for a comparison. A call that has failed has no effects.
+        if call.script.manifest.written_for.is_some()
+            || !value.as_ref().is_err_and(compares_string_with_number)
+        {
+            return (call, value);
         }
-    }
-
-    fn run_rounding(&self, code: &CompiledCode, call: HookCall) -> (HookCall, Result<Json>) {
         self.lua.set_app_data(RoundedIntegers);
-        let outcome = match self.use_rounded_options(code) {
-            Ok(()) => self.run_once(call),
-            Err(error) => (call, Err(error)),
-        };
+        let outcome = self.run_once(call.restarted());
         self.lua.remove_app_data::<RoundedIntegers>();
         outcome
-    }
-
-    /// Hides the standard global `options` from the next call.
-    fn use_rounded_options(&self, code: &CompiledCode) -> Result<()> {
-        if self.rounded_options.get().is_none() {
-            let _ = self.rounded_options.set(to_luau(&self.lua, &code.options, true)?);
-        }
-        self.globals.raw_set("options", self.rounded_options.get())
     }
 
     fn run_once(&self, call: HookCall) -> (HookCall, Result<Json>) {
@@ -277,9 +255,16 @@ pub(crate) fn compile(
 ) -> std::result::Result<(Arc<dyn CompiledScript>, ScriptManifest), String> {
     let compiled = || {
         let bytecode = Compiler::new().compile(source.text)?;
-        let code = CompiledCode { file: source.file.to_owned(), bytecode, options: source.options.clone() };
+        let mut code = CompiledCode {
+            file: source.file.to_owned(),
+            bytecode,
+            options: source.options.clone(),
+            rounds_integers: false,
+        };
         let interpreter = LuauInterpreter::new(&code)?;
-        Ok((interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations(source))?, Arc::new(code)))
+        let manifest = interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations(source))?;
+        code.rounds_integers = manifest.written_for == Some(InterfaceVersion::V0_1);
+        Ok((manifest, Arc::new(code)))
     };
     let (manifest, code) = compiled().map_err(|error| describe_error(source.file, &error))?;
     Ok((
@@ -298,13 +283,13 @@ impl CompiledScript for LuauProgram {
             if let Some((_, interpreter)) =
                 interpreters.iter().find(|(code, _)| code.as_ptr() == Arc::as_ptr(&self.code))
             {
-                return interpreter.run(&self.code, call);
+                return interpreter.run(call);
             }
             // A reload has replaced the scripts.
             interpreters.retain(|(code, _)| code.strong_count() > 0);
             match LuauInterpreter::new(&self.code) {
                 Ok(interpreter) => {
-                    let result = interpreter.run(&self.code, call);
+                    let result = interpreter.run(call);
                     interpreters.push((Arc::downgrade(&self.code), interpreter));
                     result
                 }

@@ -17,7 +17,7 @@ use crate::limits::{JSON_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 /// The field in the metatable of a list. It has the list's length if that ends with null, and otherwise 0.
 const LENGTH_MIN: &str = "json_length_min";
 /// The greatest integer up to which Luau's numbers have all integers.
-const EXACT_INTEGER_MAX: u64 = 1 << 53;
+pub(crate) const EXACT_INTEGER_MAX: u64 = 1 << 53;
 /// The memory of an object with a few fields, without these.
 const OBJECT_BYTES: usize = 640;
 

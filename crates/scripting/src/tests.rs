@@ -250,9 +250,7 @@ fn long_integers_have_the_form_that_the_release_of_the_script_gave_them() {
         // The first run leaves no trace.
         ("nil", compare, "true Ünë text! 1"),
     ] {
-        for long in
-            ["json.decode('1700000000000000000')", "json.decode('100000000000000000000')", "options.long"]
-        {
+        for long in ["json.decode('1700000000000000000')", "json.decode('100000000000000000000')"] {
             let text = format!(
                 "written_for = {version} function sent(message) local long = {long} {statements} end"
             );
@@ -261,4 +259,6 @@ fn long_integers_have_the_form_that_the_release_of_the_script_gave_them() {
             assert!(outcome.contains(expected), "{text}: {outcome}");
         }
     }
+    let script = script("written_for = '0.1' function sent() return refuse(type(options.long)) end").unwrap();
+    assert_eq!(call(&script).run().1.unwrap().refuse.unwrap(), "number");
 }

@@ -11,6 +11,7 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
         "account from? to? message_id? archive_id? +body? +xml",
     ),
     ("RoomMessage", &["room.message"], "room from? author? message_id? archive_id? +body? +xml"),
+    ("RoomSubject", &["room.subject"], "room from? author? message_id? archive_id? +subject? +xml"),
     (
         "RoomMessageOffline",
         &["room.message.offline"],

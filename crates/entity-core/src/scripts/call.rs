@@ -200,27 +200,28 @@ impl HookCall {
         (call, hook_result)
     }
 
-    /// Runs the hook. If it refuses or fails, it runs again with the other context.
+    /// Runs the hook. If it refuses or fails, it runs again with the other context. The second run counts unless it does
+    /// the same.
     pub(super) fn run_with_fallback(
         self,
         context: Option<&Arc<Value>>,
     ) -> (Self, Result<HookResult, String>) {
-        let (call, hook_result) = self.run();
-        let is_admitted = hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_none());
-        match context {
-            Some(context) if !is_admitted && call.effects.request.is_none() => {
-                Self { context: Arc::clone(context), ..call.restarted() }.run()
-            }
-            _ => (call, hook_result),
-        }
+        let has_refused = |(call, hook_result): &(Self, Result<HookResult, String>)| {
+            call.effects.request.is_none()
+                && !hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_none())
+        };
+        let first = self.run();
+        let Some(context) = context.filter(|_| has_refused(&first)) else { return first };
+        let second = Self { context: Arc::clone(context), ..first.0.restarted() }.run();
+        if has_refused(&second) { first } else { second }
     }
 
     /// The call as it was before it ran.
     #[must_use]
-    pub fn restarted(self) -> Self {
-        let stanza = self.unchanged_stanza.or(self.stanza);
-        let new = Self::new(&self.script, self.hook, self.now, stanza, self.context);
-        Self { responses: self.responses, values: self.values, ..new }
+    pub fn restarted(&self) -> Self {
+        let stanza = self.unchanged_stanza.as_ref().or(self.stanza.as_ref()).cloned();
+        let new = Self::new(&self.script, self.hook, self.now, stanza, Arc::clone(&self.context));
+        Self { responses: self.responses.clone(), values: self.values.clone(), ..new }
     }
 
     /// Fails if a stanza of this size has grown too much.

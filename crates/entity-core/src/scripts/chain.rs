@@ -44,7 +44,7 @@ pub struct HookInvocation<'a> {
     /// The first release that called the hooks in this situation. Scripts for an earlier one are skipped.
     pub since: InterfaceVersion,
     /// The closest situation that 0.1 had. A script of unknown version that refuses gets this context in a second call,
-    /// whose result counts. It must not let the script admit somebody who has no such access by another way.
+    /// which can admit. So it must not let the script admit somebody who has no such access by another way.
     pub fallback_context: Option<Value>,
 }
 

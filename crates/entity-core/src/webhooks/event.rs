@@ -80,6 +80,11 @@ impl WebhookEventKind {
         Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("script.action", |(name, _)| name)
     }
 
+    /// True if it matters to a receiver of this kind for which release it was written.
+    pub fn depends_on_version(self) -> bool {
+        matches!(self, Self::MessageOffline | Self::MessageReceived | Self::RoomMessage)
+    }
+
     /// False for the kinds that ordinary chatting causes all the time, and for those that are newer than 0.1. A webhook
     /// gets them only if it names them.
     pub fn is_default(self) -> bool {
@@ -187,6 +192,27 @@ impl EventText<'_> {
     }
 }
 
+/// The programs that get an event, by the release for which they were written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventAudience {
+    /// All.
+    All,
+    /// All but those that name 0.1, which had no such event.
+    Not0_1,
+    /// Only those that name 0.2. The event would break those for 0.1, and later ones have a kind of its own for it.
+    Only0_2,
+}
+
+impl EventAudience {
+    pub(crate) fn includes(self, written_for: Option<InterfaceVersion>) -> bool {
+        match self {
+            Self::All => true,
+            Self::Not0_1 => written_for != Some(InterfaceVersion::V0_1),
+            Self::Only0_2 => written_for == Some(InterfaceVersion::V0_2),
+        }
+    }
+}
+
 /// A change from which a source builds an event.
 #[derive(Debug)]
 pub struct EventDraft<'a> {
@@ -200,19 +226,14 @@ pub struct EventDraft<'a> {
     pub identity: Option<String>,
     /// If set, only the queues with this name get the event, whichever kinds they subscribe to.
     pub receiver: Option<String>,
-    /// If set, only the webhooks and scripts that were written for this release get the event.
-    pub only_for: Option<InterfaceVersion>,
+    /// The webhooks and scripts that get the event, if they subscribe to its kind.
+    pub audience: EventAudience,
 }
 
 impl<'a> EventDraft<'a> {
     /// A change that its source sees once, without text.
     pub fn new(kind: WebhookEventKind, data: Value) -> Self {
-        Self { kind, data, text: None, identity: None, receiver: None, only_for: None }
-    }
-
-    /// True if a program that was written for this release gets the event, provided that it subscribes to its kind.
-    pub(crate) fn is_for(&self, version: Option<InterfaceVersion>) -> bool {
-        self.only_for.is_none() || self.only_for == version
+        Self { kind, data, text: None, identity: None, receiver: None, audience: EventAudience::All }
     }
 
     /// Attaches text to the draft.

@@ -4,12 +4,11 @@ use crate::room::{RoomFact, RoomListener, RoomView};
 use serde_json::json;
 use std::collections::HashSet;
 use stentor_engine::EntityKey;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
 use stentor_entity_core::room_model::{RoomAffiliation, is_subject};
 use stentor_entity_core::stanza::notification_filter::message_notification_kind;
-use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// Bytes of the addresses in one event. More absent members make several events.
@@ -50,17 +49,17 @@ impl RoomView<'_, RoomWebhooks> {
         // A backend may show the event to members, so an anonymous room keeps the author secret.
         let author = if self.config().is_non_anonymous { Some(by.as_str()) } else { None };
         let room = self.jid().to_string();
-        let mut emit = |kind, text, only_for| {
+        let mut emit = |kind, text, audience| {
             if self.hosts().has_webhook(kind, self.jid().domain()) {
                 let data = message_data(message, archive_id, json!({ "room": room, "author": author }));
-                self.emit_event(EventDraft { only_for, ..EventDraft::new(kind, data).with_text(text) });
+                self.emit_event(EventDraft { audience, ..EventDraft::new(kind, data).with_text(text) });
             }
         };
         if is_subject(message) {
-            emit(WebhookEventKind::RoomSubject, EventText::Subject(message), None);
-            emit(WebhookEventKind::RoomMessage, EventText::Message(message), Some(InterfaceVersion::V0_2));
+            emit(WebhookEventKind::RoomSubject, EventText::Subject(message), EventAudience::All);
+            emit(WebhookEventKind::RoomMessage, EventText::Message(message), EventAudience::Only0_2);
         } else {
-            emit(WebhookEventKind::RoomMessage, EventText::Message(message), None);
+            emit(WebhookEventKind::RoomMessage, EventText::Message(message), EventAudience::All);
         }
         if !self.hosts().has_webhook(WebhookEventKind::RoomMessageOffline, self.jid().domain())
             || message_notification_kind(message).is_none()

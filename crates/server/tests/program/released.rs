@@ -119,6 +119,41 @@ fn data_of_format_level_3_is_used() {
     check_golden_data(server, 4);
 }
 
+/// Besides the data that `check_golden_data` checks, this store has compressed messages, and the records of level 4.
+#[test]
+fn data_of_format_level_4_is_used() {
+    let (server, _receiver) = on_data_of("847f005");
+    for (command, expected) in [
+        ("chat list nora@example.org", &["to be deleted", "lab@rooms.example.org/Otto", "in private"][..]),
+        ("archive export nora@example.org", &["a compressed message"]),
+        ("user search ora", &["Nora Example"]),
+        ("room show lab@rooms.example.org", &["node=News"]),
+        ("room subscribers lab@rooms.example.org", &["pia@example.org"]),
+        ("trace nora@example.org otto@example.org", &["the script rule dropped it"]),
+    ] {
+        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
+    }
+    assert!(
+        !server
+            .run_json(&["archive", "search", "otto@example.org", "deleted"])
+            .to_string()
+            .contains("to be deleted")
+    );
+    let mut pia = TestClient::bound(&server, address("released"), "pia@example.org/new");
+    pia.send("<presence/>");
+    let mut received = pia.read_until("waits compressed");
+    if !received.contains("after the gap") {
+        received += &pia.read_until("after the gap");
+    }
+    assert!(received.contains("before the gap") && !received.contains("in the gap"), "{received}");
+    drop(pia);
+    for name in ["lab", "crew"] {
+        server.allow_loaded(name);
+    }
+    check_golden_data(server, 4);
+}
+
 pub(crate) fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
 }

@@ -8,8 +8,8 @@ use stentor_entity_core::Hosts;
 use stentor_entity_core::admin_tasks::reports::UserReport;
 use stentor_entity_core::delivery::entry::EntryDirection;
 use stentor_entity_core::state::ListenerRecoverFn;
-use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
-use stentor_xmpp::{Jid, MessageType, Stanza, is_guest};
+use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_xmpp::{Jid, MessageType, Stanza, is_guest, ns};
 
 /// The source of an account's events.
 #[derive(Default)]
@@ -151,6 +151,17 @@ impl AccountWebhooksView<'_> {
         }
         let more = json!({ "account": self.jid().as_str(), "to": message.to().map(Jid::as_str) });
         let data = message_data(message, archived.map(|id| self.ids().encode(id)).as_deref(), more);
-        self.emit_event(EventDraft::new(kind, data).with_text(EventText::Message(message)));
+        let audience = if self.is_room_notice(message) { EventAudience::Not0_1 } else { EventAudience::All };
+        self.emit_event(EventDraft {
+            audience,
+            ..EventDraft::new(kind, data).with_text(EventText::Message(message))
+        });
+    }
+
+    /// True for the text with which a room of this server reports a change of membership.
+    fn is_room_notice(&self, message: &Stanza) -> bool {
+        message.from().is_some_and(|from| from.is_bare() && self.hosts().is_room_service(from.domain()))
+            && message.has_child("body", ns::CLIENT)
+            && message.has_child("no-permanent-store", ns::HINTS)
     }
 }

@@ -122,6 +122,8 @@ fn each_kind_of_event_arrives_signed() {
     }
     juliet.send(&format!("<message to='{room}' type='groupchat' id='2'><body>text 2</body></message>"));
     juliet.read_until("text 2");
+    juliet.send(&format!("<message to='{room}' type='groupchat'><subject>text 3</subject></message>"));
+    juliet.read_until("text 3");
     juliet.send(&format!(
         "<iq type='set' id='end' to='{room}'><query xmlns='{muc}#owner'><destroy/></query></iq>"
     ));

@@ -35,6 +35,39 @@ fn reload_changes_what_is_sent() {
 }
 
 #[test]
+fn check_names_a_receiver_until_a_reload_declares_its_release() {
+    let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
+    let server = start(&receiver, "events = ['room.message']");
+    let warnings = || server.run_json(&["check"])["mistakes"].to_string();
+    assert!(warnings().contains("webhook.0.written_for"), "{}", warnings());
+    let mut juliet = juliet(&server);
+    let room = "ball@rooms.example.org";
+    server.run_json(&["room", "create", room, "--owner", "juliet@example.org"]);
+    juliet.send(&format!("<presence to='{room}/j'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    let mut says = |id: u32, name: &str| {
+        juliet.send(&format!(
+            "<message to='{room}' type='groupchat' id='{id}'><{name}>text {id}</{name}></message>"
+        ));
+        juliet.read_until(&format!("text {id}"));
+    };
+    says(1, "subject");
+    says(2, "body");
+    let url = format!("http://{}", receiver.address);
+    reload(
+        &server,
+        &format!(
+            "name = 'backend'\nurl = '{url}'\nsecret_file = 'secret'\nevents = ['room.message']\nwritten_for = '0.2'"
+        ),
+    );
+    assert!(!warnings().contains("written_for"), "{}", warnings());
+    says(3, "subject");
+    receiver.wait_for_event("3");
+    assert_eq!(numbers(&receiver.events()), [2, 3]);
+    server.run_json(&["room", "delete", room]);
+    server.allow_loaded(room);
+}
+
+#[test]
 fn secrets_change_without_a_gap() {
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&receiver, "events = ['room.created']");
