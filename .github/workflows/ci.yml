@@ -21,6 +21,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The tests take the examples of each release from its commit.
+          fetch-depth: 0
       # The checkout belongs to another user than root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # For MongoDB and the S3 server, which Debian lacks.

@@ -24,6 +24,7 @@ mod nodes;
 mod pictures;
 mod providers;
 mod proxies;
+mod releases;
 mod rfc_6121;
 mod rooms;
 mod rotation;

@@ -1,0 +1,51 @@
+"""The intended differences from what a release has recorded. Each must still occur.
+
+Each entry is a pattern for the line that reports a difference, and the reason.
+"""
+
+import re
+
+UP_TO_0_1 = "^(f7c30a5|06ba523) > "
+
+CORRECTED_RESULTS = [
+    (r"^2da2d77 > stanzas > node's settings .* pubsub#(contact|language|purge_offline|roster_groups_allowed)\b",
+     "the fields had other types than XEP-0060 registers"),
+    (r"^2da2d77 > stanzas > room's settings .* muc#roomconfig_(archivedays|avatarpresence|findnickname|presencemax)$",
+     "XEP-0068 reserves the prefix for registered fields; a submitted form may still use these names"),
+    (r"^f7c30a5 > manual with --json > certificates.md: certificate list > output > expires: was null",
+     "a certificate in a file was listed without its expiry"),
+    (UP_TO_0_1 + r'backend.* missing .*"body": "Hallo".*"message.offline"',
+     "a correction notified an absent person a second time"),
+    (UP_TO_0_1 + r'backend.* further .*"body": null, "from": "juliet@.*"message.offline"',
+     "a file without a text notified nobody; invitations and calls had such events without a body already"),
+    (UP_TO_0_1 + r'backend.* > (archive|chats) > .* text: was null, is "<string>"',
+     "an invitation had no body, so apps without MUC showed nothing"),
+    (UP_TO_0_1 + r'backend.* (missing|further) {"data": {"account": "nurse@[^}]*"from": "ball@rooms.example.org",',
+     "the events of that invitation have its body too"),
+    (r"^06ba523 > examples/scripts/tokens.luau.* > (subscription: was .forbidden|all messages for tybalt: further)",
+     "room_enter got no claims for a request to subscribe"),
+    (r"^847f005 > (commands > node create .*=100000|backend.* > too many items) >",
+     "0.2.0 refused an option that 0.1.0 and each client may set"),
+    (r"^847f005 > backend.* > parameter also in the query >",
+     "0.2.0 refused a request that 0.1.0 had handled rightly"),
+]
+# Where two releases conflict, a program without `written_for` gets the safe behaviour, and `stentor check` names it. No
+# pattern here matches the second session, in which the program has that line.
+CONFLICTS = [
+    (r"^06ba523 > examples/scripts/office.luau > account page of nurse: was 303, is 403",
+     "in 0.2.0, the same script keeps the staff off the page from outside the office"),
+    (r"^06ba523 > (examples/scripts/tokens|scripts/one-ticket).luau"
+     r" > (archive from outside|all messages for device-1):",
+     "in 0.2.0, the same script keeps people from reading the room"),
+    (r"^06ba523 > scripts/one-ticket.luau > all messages for tybalt: missing .*After the reload",
+     "the subscription is suspended, where 0.2.0 ended it"),
+    (UP_TO_0_1 + r'backend > all events: further {"data": {"account": "romeo@[^}]*"from": "ball@rooms.example.org",',
+     "a receiver for 0.2.0 learns of a room's notices by these events"),
+    (r'^847f005 > backend > all events: missing .*"body": null.*"type": "room.message"',
+     "a subject as a message without a body can block the queue of a receiver for 0.1.0"),
+]
+PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + CONFLICTS]
+
+
+def is_accepted(difference: str) -> bool:
+    return any(re.search(pattern, difference) for pattern in PATTERNS)

@@ -1,0 +1,51 @@
+//! The programs that were written for each release work with this server. The driver is `releases/releases.py`.
+
+use crate::cpu_lock;
+use std::path::Path;
+use stentor_testkit::process::{built_program, child_command};
+use stentor_testkit::tools::require;
+
+/// Plays the sessions that match a pattern, with a planted bug unless that is empty. Returns whether they agree with
+/// their recordings, and the report.
+fn play(pattern: &str, planted: &str) -> Result<(bool, String), String> {
+    require("python3")?;
+    let _busy = cpu_lock::shared();
+    let mut command = child_command("python3");
+    command.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("releases/releases.py"));
+    command.arg("check").arg(built_program("stentor")?).arg(pattern);
+    if !planted.is_empty() {
+        command.env("STENTOR_PLANTED", planted);
+    }
+    let output = command.output().map_err(|error| error.to_string())?;
+    let printed = [output.stdout, output.stderr].concat();
+    Ok((output.status.success(), String::from_utf8_lossy(&printed).into_owned()))
+}
+
+#[test]
+#[ignore = "needs released examples"]
+fn programs_of_each_release_keep_their_meaning() -> Result<(), String> {
+    let (agrees, report) = play("", "")?;
+    println!("{report}");
+    assert!(agrees, "repair each difference, or give its reason in cluster-tests/releases/accepted.py");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs released examples"]
+fn planted_changes_of_meaning_are_found() -> Result<(), String> {
+    for (planted, session, expected) in [
+        ("CHANGE_A_HOOK_FIELD", "06ba523 > scripts/no-plain", "login of juliet"),
+        ("CHANGE_AN_EVENT", "847f005 > backend", r#""message_id": "<string>""#),
+        ("CHANGE_AN_API_STATUS", "f7c30a5 > backend", "add an account again > status: was 409, is 422"),
+        ("CHANGE_AN_EXIT_CODE", "f09b3d7 > commands", "exit code: was 4, is 1"),
+        ("CHANGE_A_STANZA_ERROR", "2da2d77 > stanzas", r#"was "registration-required", is "forbidden""#),
+    ] {
+        let (agrees, report) = play(session, planted)?;
+        if report.starts_with("not applicable") {
+            println!("{report}");
+            return Ok(());
+        }
+        assert!(!agrees && report.contains(expected), "{planted}: {report}");
+    }
+    Ok(())
+}
