@@ -4,6 +4,8 @@
 --     role = "moderate"
 --     options = { seconds = 3600 }
 
+written_for = "0.3"
+
 events = { "room.created" }
 
 local function is_meeting(room)

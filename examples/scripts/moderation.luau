@@ -4,6 +4,8 @@
 --     services = { moderation = "https://moderation.example.org/check" }
 --     on_failure = "allow"
 
+written_for = "0.3"
+
 function sent(message, it)
     if not message.body then
         return

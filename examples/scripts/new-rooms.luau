@@ -3,6 +3,8 @@
 --
 --     services = { backend = "https://backend.example.org/rooms" }
 
+written_for = "0.3"
+
 function room_create(it)
     local answer = ask("backend", { room = it.room, creator = it.person })
     if answer.refusal then

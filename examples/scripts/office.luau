@@ -2,6 +2,8 @@
 --
 --     options = { office = "192.0.2.0/24" }
 
+written_for = "0.3"
+
 local reserved = regex("^(admin|root|support|abuse|postmaster)")
 
 function register(it)

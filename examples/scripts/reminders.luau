@@ -2,6 +2,8 @@
 --
 --     <iq type='set' id='1'><remind xmlns='urn:example:reminders' seconds='600'>Tea</remind></iq>
 
+written_for = "0.3"
+
 namespaces = { "urn:example:reminders" }
 
 function request(iq)

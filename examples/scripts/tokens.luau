@@ -2,6 +2,8 @@
 --
 --     { "sub": "juliet", "room": "ball", "moderator": true }
 
+written_for = "0.3"
+
 function room_enter(it)
     local claims = it.claims or {}
     if claims.room ~= "*" and claims.room ~= it.room:match("^[^@]+") then

@@ -3,6 +3,8 @@
 --     role = "administer"
 --     options = { contact = "support@example.org", room = "lobby@rooms.example.org" }
 
+written_for = "0.3"
+
 events = { "account.created" }
 
 function event(it)
