@@ -1,5 +1,6 @@
 //! The effects of an event, as data.
 
+use crate::timers::TimerTable;
 use crate::{
     Broadcast, Collection, CommandReply, EntityEvent, EntityKey, LogAppend, LogId, PeerCommand, Precondition,
     RequestId, SessionKey, StoreQuery, StoreWrite, ToSession,
@@ -92,7 +93,12 @@ impl fmt::Debug for Password {
 pub struct Effects {
     pub(crate) writes: Vec<StoreWrite>,
     pub(crate) outgoing: Vec<OutgoingEffect>,
-    pub(crate) timers: Vec<(u64, u64)>,
+    /// The wake-ups that the timers need, each with its delay and its token.
+    pub(crate) wake_ups: Vec<(u64, u64)>,
+    /// The shell lends its timers for the time of the event.
+    pub(crate) timers: TimerTable,
+    /// The time of the event, on the monotonic clock.
+    pub(crate) now: u64,
 }
 
 impl Effects {
@@ -188,10 +194,36 @@ impl Effects {
         self.outgoing.push(OutgoingEffect::LimitReached(text.into()));
     }
 
-    /// Sets a timer. It fires as [`EntityEvent::Timer`] with `token`, after at least `after` milliseconds. Timers
-    /// cannot be cancelled. The entity ignores stale tokens.
+    /// Sets a timer, or moves it. It fires as [`EntityEvent::Timer`] with `token`, after at least `after` milliseconds.
+    ///
+    /// If the entity is dropped as idle meanwhile, the timer loads it again. The new entity cannot move or cancel that
+    /// timer, so a handler checks whether there is something to do.
     pub fn set_timer(&mut self, after: u64, token: u64) {
-        self.timers.push((after, token));
+        if self.timers.set(token, self.now.saturating_add(after)) {
+            self.wake_ups.push((after, token));
+        }
+    }
+
+    /// Sets a timer, unless it already fires within this time.
+    pub fn ensure_timer(&mut self, after: u64, token: u64) {
+        if self.timers.deadline(token).is_none_or(|deadline| deadline > self.now.saturating_add(after)) {
+            self.set_timer(after, token);
+        }
+    }
+
+    /// Cancels a timer, if it is set.
+    pub fn cancel_timer(&mut self, token: u64) {
+        self.timers.cancel(token);
+    }
+
+    /// True if a timer is set, and has not fired yet.
+    pub fn is_timer_set(&self, token: u64) -> bool {
+        self.timers.deadline(token).is_some()
+    }
+
+    /// Keeps the entity loaded until a timer that is set has fired, because its handler needs state in memory.
+    pub fn stay_loaded_for(&mut self, token: u64) {
+        self.timers.keep_loaded(token);
     }
 
     /// The writes.

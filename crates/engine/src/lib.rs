@@ -33,6 +33,7 @@ mod shell;
 mod storage;
 mod supervisor;
 mod table;
+mod timers;
 
 pub use attachment::{AttachRequest, Attachment};
 pub use backoff::Backoff;

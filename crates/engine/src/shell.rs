@@ -1,5 +1,6 @@
 //! The rule of the engine: no effect is sent before the writes on which it depends are on disk.
 
+use crate::timers::{TimerTable, WakeUpOutcome};
 use crate::{
     CommandReply, CommitOffer, Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, OfferRole,
     OutgoingEffect, PeerCommand, QueryResult, RetireReason, SessionKey, StoreQuery, ToSession, WriteSet,
@@ -40,6 +41,7 @@ pub struct Shell<E> {
     /// Relayed stanzas that were handled, but whose effects still wait for a write. No sender would retry them.
     relayed: VecDeque<(u64, Stanza)>,
     queries: QueryTokens,
+    timers: TimerTable,
     /// Set when the entity was asked to retire. An entity that is still being loaded must be notified too.
     retire_reason: Option<RetireReason>,
 }
@@ -62,6 +64,7 @@ impl<E: Entity> Shell<E> {
             is_reloaded: false,
             relayed: VecDeque::new(),
             queries: QueryTokens::default(),
+            timers: TimerTable::default(),
             retire_reason: None,
         }
     }
@@ -79,7 +82,7 @@ impl<E: Entity> Shell<E> {
     /// Handles the results of [`ShellOutput::Load`]. The entity restores its state, and handles the queued events.
     pub fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, out: &mut Vec<ShellOutput>) {
         let Some(waiting) = self.loading.take() else { return };
-        let mut effects = Effects::new();
+        let mut effects = self.new_effects(now);
         self.entity.on_loaded(now, query_result, &mut effects);
         self.apply_effects(effects, None, out);
         let retire_reason = self.retire_reason.take();
@@ -98,11 +101,18 @@ impl<E: Entity> Shell<E> {
             return;
         }
         let Some(event) = self.queries.resolve(event) else { return };
+        if let EntityEvent::Timer(token) = event {
+            match self.timers.on_wake_up(now.monotonic, token) {
+                WakeUpOutcome::Expired => {}
+                WakeUpOutcome::Postponed(after) => return out.push(ShellOutput::Timer(after, token)),
+                WakeUpOutcome::Cancelled => return,
+            }
+        }
         let relayed = match &event {
             EntityEvent::Relay(stanza) => Some(stanza.clone()),
             _ => None,
         };
-        let mut effects = Effects::new();
+        let mut effects = self.new_effects(now);
         self.entity.handle(now, event, &mut effects);
         if let Some(why) = self.retire_reason {
             // The entity must finish any work that this event has deferred, because there is no later chance.
@@ -121,7 +131,7 @@ impl<E: Entity> Shell<E> {
         if self.loading.is_some() || self.retire_reason.is_some() || self.is_reloaded || !offer.take() {
             return;
         }
-        let mut effects = Effects::new();
+        let mut effects = self.new_effects(now);
         self.entity.handle(now, EntityEvent::Forward(offer.forward.clone()), &mut effects);
         let is_tied = !self.entity.injected_bugs().is_enabled(InjectedBugs::COMMIT_THE_RECIPIENT_ALONE);
         self.apply_effects(effects, is_tied.then_some(OfferRole::Follower(offer)), out);
@@ -156,7 +166,7 @@ impl<E: Entity> Shell<E> {
     pub fn retire(&mut self, now: Now, why: RetireReason, out: &mut Vec<ShellOutput>) {
         self.retire_reason = Some(why);
         if self.loading.is_none() {
-            let mut effects = Effects::new();
+            let mut effects = self.new_effects(now);
             self.entity.retire(now, why, &mut effects);
             self.apply_effects(effects, None, out);
         }
@@ -182,6 +192,7 @@ impl<E: Entity> Shell<E> {
         fresh.retire_reason = self.retire_reason;
         fresh.is_reloaded = true;
         fresh.queries.last = self.queries.last;
+        fresh.timers = std::mem::take(&mut self.timers);
         let Self { held, relayed, loading, entity, .. } = std::mem::replace(self, fresh);
         let mut lost = LostEntityCleanup::default();
         lost.drop_held(held, out);
@@ -197,7 +208,7 @@ impl<E: Entity> Shell<E> {
 
     /// True if the entity may be dropped: nothing is in flight, and nothing would be lost.
     pub fn may_stop(&self) -> bool {
-        self.is_drained() && self.entity.is_idle()
+        self.is_drained() && self.entity.is_idle() && !self.timers.keeps_loaded()
     }
 
     /// True if nothing is in flight: the entity is loaded, no effect waits, no query is pending, and all writes are
@@ -218,6 +229,11 @@ impl<E: Entity> Shell<E> {
 
     fn is_durable(&self) -> bool {
         self.issued == self.durable
+    }
+
+    /// Empty effects with the timers, which [`Shell::apply_effects`] takes back.
+    fn new_effects(&mut self, now: Now) -> Effects {
+        Effects { timers: std::mem::take(&mut self.timers), now: now.monotonic, ..Effects::new() }
     }
 
     /// Offers a lone forward from one account to another. It must overtake no event that waits. Bursts share their
@@ -270,7 +286,8 @@ impl<E: Entity> Shell<E> {
                 self.held.push_back((self.issued, outgoing));
             }
         }
-        out.extend(effects.timers.into_iter().map(|(after, token)| ShellOutput::Timer(after, token)));
+        self.timers = effects.timers;
+        out.extend(effects.wake_ups.into_iter().map(|(after, token)| ShellOutput::Timer(after, token)));
     }
 }
 

@@ -70,6 +70,7 @@ pub mod room_model;
 pub mod scripts;
 pub mod stanza;
 pub mod state;
+pub mod timeouts;
 pub mod transfer;
 pub mod webhooks;
 

@@ -21,7 +21,6 @@ const RETRY_DELAY: u64 = 30_000;
 pub(crate) struct AccountMentions {
     /// For each room, the deletion for which its withdrawal is parked.
     deletions: BTreeMap<BareJid, MentionDeletion>,
-    is_timer_set: bool,
 }
 
 /// The deletion of the mentions of the messages with these archive ids.
@@ -61,7 +60,6 @@ impl AccountListener for AccountMentions {
 
     /// Releases the parked withdrawals, which then start their deletions again.
     fn on_timer(account: &mut AccountView<'_, Self>, _: u64) {
-        account.is_timer_set = false;
         account.deletions.clear();
     }
 }
@@ -76,9 +74,7 @@ impl AccountView<'_, AccountMentions> {
             return FilterStep::CONSUMED;
         }
         self.deletions.insert(room.clone(), MentionDeletion { ids: ids.clone(), is_done: false });
-        if !std::mem::replace(&mut self.is_timer_set, true) {
-            self.out.set_timer(RETRY_DELAY, 0);
-        }
+        self.out.ensure_timer(RETRY_DELAY, 0);
         // A notification is not older than its message, so earlier entries are not read.
         let after = LogId(oldest.0.saturating_sub(CLOCK_SKEW_MAX));
         let withdrawn = ids.clone();

@@ -143,11 +143,6 @@ pub struct User {
     latest_notifications: LazyBox<LatestNotifications>,
     /// Tokens of people whom the user has invited (XEP-0379).
     preauth_tokens: LazyBox<PreauthTokens>,
-    is_order_timer_set: bool,
-    is_settle_due: bool,
-    is_sent_settle_due: bool,
-    /// The number of running timers for the expiry of a removed account's records of senders.
-    history_timers: u16,
     /// Streams that have ended.
     streams: BTreeMap<StreamId, EndedStream>,
     queries: PendingQueries<UserContinuation>,
@@ -204,10 +199,6 @@ impl Entity for User {
             uncopied: LazyBox::default(),
             latest_notifications: LazyBox::default(),
             preauth_tokens: LazyBox::default(),
-            is_order_timer_set: false,
-            is_settle_due: false,
-            is_sent_settle_due: false,
-            history_timers: 0,
             streams: BTreeMap::new(),
             queries: PendingQueries::default(),
             pending_iqs: LazyBox::default(),
@@ -293,7 +284,6 @@ impl Entity for User {
             && self.inbox.unrecorded() == 0
             && !self.inbox.absence.is_watching
             && self.delivery.settled_count() == 0
-            && self.history_timers == 0
             && FEATURES.iter().all(|feature| (feature.is_idle)(self))
     }
 

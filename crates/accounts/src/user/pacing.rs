@@ -17,13 +17,12 @@ const REQUESTS_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct BackpressureState {
     is_withholding: bool,
-    is_timer_set: bool,
     /// The session and the attachment of each `<r/>` that waits.
     requests: Vec<(SessionKey, u64)>,
 }
 
 impl ConstEmpty for BackpressureState {
-    const EMPTY: &'static Self = &Self { is_withholding: false, is_timer_set: false, requests: Vec::new() };
+    const EMPTY: &'static Self = &Self { is_withholding: false, requests: Vec::new() };
 }
 
 impl User {
@@ -48,17 +47,11 @@ impl User {
         if !self.backpressure.is_withholding {
             return;
         }
-        if !self.needs_backpressure() {
+        if self.needs_backpressure() {
+            UserTimer::Pace.ensure(PAUSE_MAX, effects);
+        } else {
             self.release_backpressure(now, effects);
-        } else if !std::mem::replace(&mut self.backpressure.is_timer_set, true) {
-            UserTimer::Pace.set(PAUSE_MAX, effects);
         }
-    }
-
-    /// Called when the timer [`UserTimer::Pace`] fires.
-    pub(super) fn on_pace_timer(&mut self, now: Now, effects: &mut Effects) {
-        self.backpressure.is_timer_set = false;
-        self.release_backpressure(now, effects);
     }
 
     /// Sends everything that was withheld.

@@ -12,7 +12,7 @@ const RESUMPTION: u64 = 1 << 62;
 const SILENCE: u64 = READ_RETRY | RESUMPTION;
 const INITIAL_PRESENCE: u64 = 1 << 63;
 
-/// The reason for a timer. A timer cannot be cancelled, so its handler checks whether there is still something to do.
+/// The reason for a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UserTimer {
     /// Forwards unconfirmed messages again.
@@ -56,9 +56,19 @@ pub(crate) enum UserTimer {
 }
 
 impl UserTimer {
-    /// Starts the timer. It fires after `after` milliseconds.
+    /// See [`Effects::set_timer`].
     pub(crate) fn set(self, after: u64, effects: &mut Effects) {
         effects.set_timer(after, self.token());
+    }
+
+    /// See [`Effects::ensure_timer`].
+    pub(crate) fn ensure(self, after: u64, effects: &mut Effects) {
+        effects.ensure_timer(after, self.token());
+    }
+
+    /// See [`Effects::is_timer_set`].
+    pub(crate) fn is_set(self, effects: &Effects) -> bool {
+        effects.is_timer_set(self.token())
     }
 
     /// The number by which the shell knows the timer.
@@ -120,12 +130,12 @@ impl User {
         };
         match timer {
             UserTimer::Retry => self.delivery.on_retry_timer(now, effects),
-            UserTimer::Pace => self.on_pace_timer(now, effects),
+            UserTimer::Pace => self.release_backpressure(now, effects),
             UserTimer::Order => self.on_order_timer(now, effects),
             // Parked stanzas are checked after each event.
             UserTimer::RoomHold => {}
             UserTimer::SettleReceived => self.settle_received(now, effects),
-            UserTimer::SettleSent => self.settle_sent(now, effects),
+            UserTimer::SettleSent => self.write_settled_sent(now, effects),
             UserTimer::Reattach => self.on_reattach_timeout(now, effects),
             UserTimer::OnlineCleanup => self.clean_up_online(now, effects),
             UserTimer::ResyncAll => self.resync_if_due(now, effects),

@@ -53,7 +53,6 @@ pub struct GroupService {
     loading: BTreeMap<String, Vec<GroupTask>>,
     queued_count: usize,
     queries: PendingQueries<String>,
-    is_timer_set: bool,
 }
 
 impl GroupService {
@@ -257,9 +256,8 @@ impl GroupService {
                 }
             }
         }
-        if !(self.is_timer_set || self.busy.is_empty() && self.cached.is_empty()) {
-            self.is_timer_set = true;
-            effects.set_timer(RETRY_TIMEOUT, 0);
+        if !self.busy.is_empty() || !self.cached.is_empty() {
+            effects.ensure_timer(RETRY_TIMEOUT, 0);
         }
     }
 }
@@ -284,7 +282,6 @@ impl Entity for GroupService {
             loading: BTreeMap::new(),
             queued_count: 0,
             queries: PendingQueries::default(),
-            is_timer_set: false,
         };
         (
             groups,
@@ -315,10 +312,7 @@ impl Entity for GroupService {
             EntityEvent::Forward(forward) => self.handle_forward(forward, effects),
             EntityEvent::Relay(stanza) => self.handle_response(&stanza, effects),
             EntityEvent::Rows(token, rows) => self.on_query_result(token, &rows, effects),
-            EntityEvent::Timer(_) => {
-                self.is_timer_set = false;
-                self.tick(now, effects);
-            }
+            EntityEvent::Timer(_) => self.tick(now, effects),
             _ => {}
         }
         self.advance(now, effects);

@@ -97,9 +97,28 @@ impl ListenerEffects<'_> {
         !self.effects.writes().is_empty()
     }
 
-    /// Calls the listener with `number` after `after` milliseconds. A timer cannot be cancelled.
+    /// [`Effects::set_timer`] for the listener's timer with this number.
     pub fn set_timer(&mut self, after: u64, number: u64) {
-        self.effects.set_timer(after, self.listener_index << TIMER_BITS | number);
+        self.effects.set_timer(after, self.token(number));
+    }
+
+    /// [`Effects::ensure_timer`] for the listener's timer with this number.
+    pub fn ensure_timer(&mut self, after: u64, number: u64) {
+        self.effects.ensure_timer(after, self.token(number));
+    }
+
+    /// [`Effects::is_timer_set`] for the listener's timer with this number.
+    pub fn is_timer_set(&self, number: u64) -> bool {
+        self.effects.is_timer_set(self.token(number))
+    }
+
+    /// [`Effects::stay_loaded_for`] the listener's timer with this number.
+    pub fn stay_loaded_for(&mut self, number: u64) {
+        self.effects.stay_loaded_for(self.token(number));
+    }
+
+    fn token(&self, number: u64) -> u64 {
+        self.listener_index << TIMER_BITS | number
     }
 
     /// Sends a stanza to an entity, whatever the sender has blocked. It may be lost.

@@ -46,8 +46,6 @@ pub struct WebhookQueue {
     sources: HashMap<EntityKey, LogId>,
     /// The pending [`WebhookQueueRequest::Wait`].
     long_poll: Option<RequestId>,
-    /// For each timer: true if it runs.
-    is_timer_set: [bool; 2],
     /// The store could not be read, so the queue confirms nothing.
     is_unreadable: bool,
 }
@@ -179,15 +177,11 @@ impl WebhookQueue {
         if self.state.settled < self.state.count {
             self.respond(CommandReply::Done, effects);
         }
-        let wanted = [
-            (timer::WAIT, LONG_POLL_TIMEOUT, self.long_poll.is_some()),
-            (timer::ORPHAN, ORPHAN_CHECK_INTERVAL, self.has_events()),
-        ];
-        for ((token, after, is_wanted), is_timer_set) in wanted.into_iter().zip(&mut self.is_timer_set) {
-            if is_wanted && !*is_timer_set {
-                *is_timer_set = true;
-                effects.set_timer(after, token);
-            }
+        if self.long_poll.is_some() {
+            effects.ensure_timer(LONG_POLL_TIMEOUT, timer::WAIT);
+        }
+        if self.has_events() {
+            effects.ensure_timer(ORPHAN_CHECK_INTERVAL, timer::ORPHAN);
         }
     }
 }
@@ -202,7 +196,6 @@ impl Entity for WebhookQueue {
             state: WebhookQueueState::default(),
             sources: HashMap::new(),
             long_poll: None,
-            is_timer_set: [false; 2],
             is_unreadable: false,
         };
         (queue, vec![WebhookQueueState::query(), StoreQuery::Tail])
@@ -242,11 +235,7 @@ impl Entity for WebhookQueue {
                 effects.reply(request_id, CommandReply::Done)
             }
             EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
-            EntityEvent::Timer(timer::WAIT) => {
-                self.is_timer_set[0] = false;
-                self.respond(CommandReply::NotFound, effects);
-            }
-            EntityEvent::Timer(timer::ORPHAN) => self.is_timer_set[1] = false,
+            EntityEvent::Timer(timer::WAIT) => self.respond(CommandReply::NotFound, effects),
             _ => {}
         }
         self.advance(now, effects);

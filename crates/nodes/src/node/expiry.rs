@@ -18,13 +18,9 @@ pub(super) const DUE_RECORD: &str = "due";
 const WAKE_INTERVAL: u64 = 3_600_000;
 /// The shortest time in milliseconds between two timers.
 const TIMER_INTERVAL_MIN: u64 = 1_000;
-/// The milliseconds by which clocks and timers may differ.
-const CLOCK_TOLERANCE: u64 = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct NodeExpiry {
-    /// When the node's timer runs out, on the monotonic clock.
-    timer: Option<u64>,
     /// When the service wakes the node, in milliseconds since 1970 UTC.
     due: Option<u64>,
 }
@@ -40,11 +36,6 @@ impl NodeExpiry {
     pub(super) fn recover(&mut self, value: &[u8]) {
         self.due = stored::decode::<WakeTimeRecord>(value).map(|record| record.at);
     }
-
-    /// Forgets the timer, because the items may now expire at other times.
-    pub(super) fn reset_timer(&mut self) {
-        self.timer = None;
-    }
 }
 
 impl ServiceNode {
@@ -53,21 +44,11 @@ impl ServiceNode {
         self.drop_expired(now, effects);
         let Some(at) = self.next_expiry() else { return };
         let left = at.saturating_sub(now.unix);
-        if left <= WAKE_INTERVAL && self.expiry.timer.is_none() {
-            self.expiry.timer = Some(now.monotonic + left.max(TIMER_INTERVAL_MIN));
-            effects.set_timer(left.max(TIMER_INTERVAL_MIN), timer::EXPIRE);
+        if left <= WAKE_INTERVAL {
+            effects.ensure_timer(left.max(TIMER_INTERVAL_MIN), timer::EXPIRE);
         }
         if self.expiry.due.is_none_or(|due| self.next_hour(at) < due) {
             self.report_due(now, self.expiry.due, effects);
-        }
-    }
-
-    /// The timer has run out. A timer that was set before the entity was reloaded expires at another time, and is
-    /// ignored. Otherwise, each reload would add one more timer.
-    pub(super) fn on_expiry_timer(&mut self, now: Now, effects: &mut Effects) {
-        let expired = self.expiry.timer.take_if(|due| *due <= now.monotonic + CLOCK_TOLERANCE);
-        if expired.is_some() {
-            self.expire(now, effects);
         }
     }
 

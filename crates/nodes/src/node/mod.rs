@@ -116,7 +116,6 @@ pub struct ServiceNode {
     held_responses: HeldResponses<NodeResponse>,
     /// The number of notifications since it was loaded.
     event_count: u64,
-    is_settle_due: bool,
     expiry: NodeExpiry,
     /// True if the node reports people to the shards of its service, and not to the service itself.
     has_shards: bool,
@@ -149,7 +148,6 @@ impl Entity for ServiceNode {
             recovered_reports: RecoveredReports::default(),
             held_responses: HeldResponses::default(),
             event_count: 0,
-            is_settle_due: false,
             expiry: NodeExpiry::default(),
             has_shards: true,
             is_unreadable: false,
@@ -183,7 +181,7 @@ impl Entity for ServiceNode {
             EntityEvent::Timer(timer::PACE) => self.send_paced(now, effects),
             EntityEvent::Timer(timer::SETTLE) => self.settle(now, effects),
             EntityEvent::Timer(timer::EXPIRE) => {
-                self.on_expiry_timer(now, effects);
+                self.expire(now, effects);
                 return;
             }
             EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {

@@ -213,11 +213,7 @@ impl ServiceNode {
         match self.delivery.settled_count() {
             0 => {}
             SETTLED_MAX.. => self.settle(now, effects),
-            _ if self.is_settle_due => {}
-            _ => {
-                self.is_settle_due = true;
-                effects.set_timer(SETTLE_DELAY, timer::SETTLE);
-            }
+            _ => effects.ensure_timer(SETTLE_DELAY, timer::SETTLE),
         }
     }
 
@@ -244,7 +240,6 @@ impl ServiceNode {
 
     /// Removes settled entries from the log.
     pub(super) fn settle(&mut self, now: Now, effects: &mut Effects) {
-        self.is_settle_due = false;
         for settled in self.delivery.take_settled(now, effects) {
             effects.remove(settled.id);
         }

@@ -210,7 +210,6 @@ impl ServiceNode {
 
     /// Removes the oldest items, if the configuration has become smaller.
     pub(super) fn shrink(&mut self, now: Now, effects: &mut Effects) {
-        self.expiry.reset_timer();
         while self.items.len() > self.node.config.items_max() {
             self.drop_oldest(effects);
         }

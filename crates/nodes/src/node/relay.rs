@@ -18,18 +18,16 @@ use stentor_engine::{
     ForwardId, ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, QueryResult, StoreQuery,
     StoreWrite,
 };
-use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::{ReliableDelivery, SEEN};
 use stentor_entity_core::node_model::address;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{RelayFanout, RelaySubscriberUpdates, RelayedLastItem};
 use stentor_entity_core::state::stored::ROWS_MAX;
+use stentor_entity_core::{Hosts, timeouts};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaErrorType};
 
 /// Reliable messages of the node that wait in memory. The node retransmits those that are dropped beyond this.
 const QUEUED_MAX: usize = 4_096;
-/// Milliseconds after which unconfirmed forwards are sent again.
-const RETRY_TIMEOUT: u64 = 5_000;
 /// Retransmissions without a response after which an account's notifications go to the backlog.
 const RETRIES_MAX: u8 = 2;
 
@@ -54,7 +52,6 @@ pub struct NodeRelay {
     queued: BTreeMap<LogId, ForwardedStanza>,
     round: Option<RelayRound>,
     backlog: RelayBacklog,
-    is_timer_set: bool,
     is_unreadable: bool,
 }
 
@@ -93,7 +90,6 @@ impl Entity for NodeRelay {
             queued: BTreeMap::new(),
             round: None,
             backlog: RelayBacklog::default(),
-            is_timer_set: false,
             is_unreadable: false,
             key,
         };
@@ -133,10 +129,7 @@ impl Entity for NodeRelay {
                 );
             }
             EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
-            EntityEvent::Timer(timer::RETRY) => {
-                self.is_timer_set = false;
-                self.retransmit(effects);
-            }
+            EntityEvent::Timer(timer::RETRY) => self.retransmit(effects),
             EntityEvent::Relay(stanza) => self.handle_stanza(stanza, effects),
             EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 self.hosts.reject(&delivery.stanza, StanzaCondition::ServiceUnavailable, effects);
@@ -359,10 +352,9 @@ impl NodeRelay {
         effects.send(account.clone(), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }));
     }
 
-    fn schedule_retry(&mut self, effects: &mut Effects) {
-        if !self.is_idle() && !self.is_timer_set {
-            self.is_timer_set = true;
-            effects.set_timer(RETRY_TIMEOUT, timer::RETRY);
+    fn schedule_retry(&self, effects: &mut Effects) {
+        if !self.is_idle() {
+            effects.ensure_timer(timeouts::FORWARD_RETRY, timer::RETRY);
         }
     }
 

@@ -27,8 +27,6 @@ pub(super) struct ExpiryScheduler {
     stage: WakeRunPhase,
     /// The next run must begin by this time, in milliseconds since 1970 UTC.
     next: Option<u64>,
-    /// The number of timers that were set. Only the last one counts.
-    timers: u64,
 }
 
 #[derive(Debug, Default)]
@@ -61,11 +59,10 @@ impl ExpiryScheduler {
         }
         is_earlier
     }
+}
 
-    fn set_timer(&mut self, wait: u64, effects: &mut Effects) {
-        self.timers += 1;
-        effects.set_timer(wait.min(WAIT_MAX), timer::EXPIRY + self.timers);
-    }
+fn set_timer(wait: u64, effects: &mut Effects) {
+    effects.set_timer(wait.min(WAIT_MAX), timer::EXPIRY);
 }
 
 fn key(at: u64, node: &str) -> String {
@@ -90,7 +87,7 @@ impl NodeService {
             // The clock of a node that names the same time again is behind ours.
             let at = if change.before == change.after { at.max(now.unix + RUN_INTERVAL) } else { at };
             if self.expiry.schedule(at) && matches!(self.expiry.stage, WakeRunPhase::Idle) {
-                self.expiry.set_timer(at.saturating_sub(now.unix), effects);
+                set_timer(at.saturating_sub(now.unix), effects);
             }
         }
         if let WakeRunPhase::Waking { last, open } = &mut self.expiry.stage
@@ -104,9 +101,8 @@ impl NodeService {
     }
 
     /// Begins a run, or continues it if a batch has timed out.
-    pub(super) fn on_expiry_timer(&mut self, now: Now, number: u64, effects: &mut Effects) {
+    pub(super) fn on_expiry_timer(&mut self, now: Now, effects: &mut Effects) {
         match &self.expiry.stage {
-            _ if number != timer::EXPIRY + self.expiry.timers => {}
             WakeRunPhase::Idle => self.query_due(now, None, effects),
             WakeRunPhase::Waking { last, .. } => self.query_due(now, Some(&last.clone()), effects),
             WakeRunPhase::Reading => {}
@@ -119,7 +115,7 @@ impl NodeService {
             self.expiry.next = None;
         }
         self.expiry.stage = WakeRunPhase::Reading;
-        self.expiry.timers += 1;
+        effects.cancel_timer(timer::EXPIRY);
         let end = key(now.unix + 1, "");
         let queries = vec![
             query_between(DUE, after.unwrap_or_default(), &end, BATCH_SIZE),
@@ -144,7 +140,7 @@ impl NodeService {
             let open = due.iter().map(|record| record.key.clone()).collect();
             self.expiry.stage = WakeRunPhase::Waking { last: last.key.clone(), open };
             self.expiry.schedule(now.unix + RUN_INTERVAL);
-            self.expiry.set_timer(RESPONSE_TIMEOUT, effects);
+            set_timer(RESPONSE_TIMEOUT, effects);
             return;
         }
         self.expiry.stage = WakeRunPhase::Idle;
@@ -152,7 +148,7 @@ impl NodeService {
             self.expiry.schedule(at);
         }
         if let Some(next) = self.expiry.next {
-            self.expiry.set_timer(next.saturating_sub(now.unix), effects);
+            set_timer(next.saturating_sub(now.unix), effects);
         }
     }
 }

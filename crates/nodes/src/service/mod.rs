@@ -54,7 +54,7 @@ enum ServiceQuery {
 mod timer {
     /// Asks nodes again to forget a removed account.
     pub(super) const REMOVALS: u64 = 1;
-    /// Tokens from this one on wake nodes whose items expire.
+    /// Wakes nodes whose items expire.
     pub(super) const EXPIRY: u64 = 2;
 }
 
@@ -151,7 +151,7 @@ impl Entity for NodeService {
             EntityEvent::Timer(_) if self.is_retiring => {}
             EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
             EntityEvent::Timer(timer::REMOVALS) => self.continue_removals(effects),
-            EntityEvent::Timer(token) => self.on_expiry_timer(now, token, effects),
+            EntityEvent::Timer(timer::EXPIRY) => self.on_expiry_timer(now, effects),
             EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
                 let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
                     self.handle_stanza(now, &delivery.stanza, effects);

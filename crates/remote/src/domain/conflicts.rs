@@ -106,7 +106,7 @@ impl RemoteDomain {
         if is_over {
             self.reject_waiting(effects);
         } else if !self.conflicts.waiting.is_empty() {
-            self.schedule_poll(now, self.conflicts.deadline - now.monotonic, effects);
+            Self::schedule_poll(self.conflicts.deadline - now.monotonic, effects);
         }
     }
 

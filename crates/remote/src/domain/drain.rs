@@ -48,7 +48,7 @@ impl RemoteDomain {
         }
         let deadline = *self.drain.deadline.get_or_insert(now.monotonic + DRAIN_TIMEOUT);
         if now.monotonic < deadline && self.has_unacknowledged() {
-            self.schedule_poll(now, deadline - now.monotonic, effects);
+            Self::schedule_poll(deadline - now.monotonic, effects);
             return false;
         }
         for (_, ForwardId { sender, id }) in self.drain.acknowledged.drain(..) {

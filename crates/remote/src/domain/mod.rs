@@ -86,8 +86,6 @@ pub struct RemoteDomain {
     is_retired: bool,
     /// Further connections of the component, while it is not known whether the earlier ones still work.
     conflicts: ConflictingConnections,
-    /// When the next timer runs out, on the monotonic clock.
-    next_poll: Option<u64>,
 }
 
 impl Entity for RemoteDomain {
@@ -110,7 +108,6 @@ impl Entity for RemoteDomain {
             drain: DrainState::default(),
             is_retired: false,
             conflicts: ConflictingConnections::default(),
-            next_poll: None,
         };
         (domain, Vec::new())
     }
@@ -155,7 +152,6 @@ impl Entity for RemoteDomain {
                 }
             }
             EntityEvent::Peer(peer_event) => self.on_peer_event(now, peer_event, effects),
-            EntityEvent::Timer(_) => self.next_poll = None,
             EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
                 let reply = self
                     .purge(&request, effects)
@@ -181,7 +177,8 @@ impl Entity for RemoteDomain {
                     inherited_filter.arrived.insert(ForwardId { sender: notice.target, id: notice.id });
                 }
             }
-            EntityEvent::Rows(..)
+            EntityEvent::Timer(_)
+            | EntityEvent::Rows(..)
             | EntityEvent::KeysDerived(..)
             | EntityEvent::TakenOver(_)
             | EntityEvent::ReattachComplete => {}
@@ -377,12 +374,8 @@ impl RemoteDomain {
         }
     }
 
-    /// Sets the timer for the next check. An older timer that runs out later does no harm.
-    fn schedule_poll(&mut self, now: Now, after: u64, effects: &mut Effects) {
-        let after = after.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1);
-        if self.next_poll.is_none_or(|next_poll| next_poll > now.monotonic + after) {
-            self.next_poll = Some(now.monotonic + after);
-            effects.set_timer(after, POLL_TIMER);
-        }
+    /// Makes the next check run within this time.
+    fn schedule_poll(after: u64, effects: &mut Effects) {
+        effects.ensure_timer(after.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1), POLL_TIMER);
     }
 }

@@ -232,7 +232,7 @@ impl RemoteDomain {
             next = Some(POLL_INTERVAL_RANGE.0);
         }
         if let Some(next) = next {
-            self.schedule_poll(now, next, effects);
+            Self::schedule_poll(next, effects);
         }
     }
 

@@ -11,7 +11,6 @@ const COUNT_REPORT_DELAY: u64 = 10 * 60_000;
 #[derive(Debug, Default)]
 pub(crate) struct RoomListingReporter {
     users: usize,
-    is_timer_set: bool,
 }
 
 impl RoomListener for RoomListingReporter {
@@ -27,9 +26,8 @@ impl RoomListener for RoomListingReporter {
             RoomFact::EventHandled if room.config().is_public && room.has_count_changed() => {
                 if room.occupants().is_empty() {
                     room.report_listing();
-                } else if !room.is_timer_set {
-                    room.is_timer_set = true;
-                    room.out.set_timer(COUNT_REPORT_DELAY, 0);
+                } else {
+                    room.out.ensure_timer(COUNT_REPORT_DELAY, 0);
                 }
             }
             _ => {}
@@ -37,7 +35,6 @@ impl RoomListener for RoomListingReporter {
     }
 
     fn on_timer(room: &mut RoomView<'_, Self>, _: u64) {
-        room.is_timer_set = false;
         if room.has_count_changed() {
             room.report_listing();
         }

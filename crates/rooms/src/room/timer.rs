@@ -49,7 +49,7 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
     }),
     (RoomTimer::RemoteCheck, |room, _, effects| room.check_remote_clients(effects)),
     (RoomTimer::Lists, Room::on_list_timer),
-    (RoomTimer::Visibility, |room, _, effects| room.on_visibility_timer(effects)),
+    (RoomTimer::Visibility, |room, _, effects| room.update_visibility(effects)),
     (RoomTimer::PendingPresence, |room, now, effects| {
         room.begin_rounds(now, effects);
         room.resend_pending_presence(effects);
@@ -63,9 +63,14 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
 ];
 
 impl RoomTimer {
-    /// Starts the timer. It runs out after so many milliseconds.
+    /// See [`Effects::set_timer`].
     pub(super) fn set(self, after: u64, effects: &mut Effects) {
         effects.set_timer(after, self as u64);
+    }
+
+    /// See [`Effects::ensure_timer`].
+    pub(super) fn ensure(self, after: u64, effects: &mut Effects) {
+        effects.ensure_timer(after, self as u64);
     }
 
     /// Handles the timer with this token.

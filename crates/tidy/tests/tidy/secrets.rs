@@ -56,6 +56,7 @@ const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[
         "as u64 == token",
         "the token of a timer is a number, seen by the room alone",
     ),
+    ("crates/engine/src/timers.rs", "wake_up.token == token", "the token of a timer never leaves the server"),
     (
         "crates/auth/src/known_client.rs",
         "*token.credential == *digest",

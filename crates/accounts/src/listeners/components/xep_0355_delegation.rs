@@ -34,8 +34,6 @@ const RESPONSE_TIMEOUT: u64 = 60_000;
 pub(crate) struct DelegationListener {
     last: u64,
     pending: Vec<PendingDelegation>,
-    /// When the timer fires, on the monotonic clock.
-    deadline: Option<u64>,
 }
 
 /// A pending request to a component.
@@ -196,7 +194,6 @@ impl DelegationView<'_> {
 
     /// Ends the requests that have timed out.
     fn expire_delegated(&mut self) {
-        self.deadline = None;
         let time = self.now.monotonic;
         let late = self.pending.extract_if(.., |pending| pending.context.deadline <= time);
         for pending in late.collect::<Vec<_>>() {
@@ -214,12 +211,8 @@ impl DelegationView<'_> {
     }
 
     fn schedule_timeout(&mut self) {
-        let Some(next) = self.pending.iter().map(|pending| pending.context.deadline).min() else {
-            return;
-        };
-        if self.deadline.is_none_or(|deadline| deadline > next) {
-            self.deadline = Some(next);
-            self.out.set_timer(next.saturating_sub(self.now.monotonic), 0);
+        if let Some(next) = self.pending.iter().map(|pending| pending.context.deadline).min() {
+            self.out.ensure_timer(next.saturating_sub(self.now.monotonic), 0);
         }
     }
 

@@ -44,7 +44,6 @@ pub(crate) struct ConversationListener {
     summary: Option<ChatListSummary>,
     muted: MutedChats,
     refused_markers: RefusedMarkers,
-    is_timer_set: bool,
 }
 
 /// An account with its list.
@@ -164,7 +163,6 @@ impl AccountListener for ConversationListener {
     }
 
     fn on_timer(view: &mut ConversationView<'_>, _: u64) {
-        view.is_timer_set = false;
         if view.summary.is_some() {
             view.refresh_now(None);
         }
@@ -253,10 +251,7 @@ impl ConversationView<'_> {
     }
 
     fn schedule_refresh(&mut self) {
-        if !self.is_timer_set {
-            self.is_timer_set = true;
-            self.out.set_timer(REFRESH_DELAY, 0);
-        }
+        self.out.ensure_timer(REFRESH_DELAY, 0);
     }
 
     /// Reports the number of unread messages to the listeners, once the list is up to date.

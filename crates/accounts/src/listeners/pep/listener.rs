@@ -163,9 +163,8 @@ impl AccountListener for PepListener {
     }
 
     fn on_timer(account: &mut PepView<'_>, timer: u64) {
-        let now = account.now;
         match timer {
-            ROUND_TIMER => account.with_publish_tracker(|tracker, _, out| tracker.tick(now, out)),
+            ROUND_TIMER => account.with_publish_tracker(|tracker, _, out| tracker.tick(out)),
             SUSPECT_CLIENTS_TIMER => account.expire_suspect_clients(),
             _ => account.start_maintenance(),
         }

@@ -16,7 +16,6 @@
 use super::PepView;
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
-use stentor_engine::Now;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::delivery::DedupKey;
 use stentor_entity_core::protocol::InternalElement;
@@ -49,8 +48,6 @@ pub(super) struct PublishTracker {
     is_changed: bool,
     /// Ticks until all responses count as read.
     ticks: u8,
-    /// When the next tick is due, on the monotonic clock. A timer of an earlier user entity fires at another time.
-    tick_due: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -192,12 +189,9 @@ impl PublishTracker {
     }
 
     /// Keeps the timer running for `ticks` more ticks.
-    fn keep_ticking(&mut self, now: Now, ticks: u8, effects: &mut ListenerEffects<'_>) {
+    fn keep_ticking(&mut self, ticks: u8, effects: &mut ListenerEffects<'_>) {
         self.ticks = ticks;
-        if self.tick_due.is_none() {
-            self.tick_due = Some(now.monotonic + TICK_INTERVAL);
-            effects.set_timer(TICK_INTERVAL, super::ROUND_TIMER);
-        }
+        effects.ensure_timer(TICK_INTERVAL, super::ROUND_TIMER);
     }
 
     /// The connection of a client has ended. With `is_closed`, the client has closed its stream, and needs no more
@@ -223,9 +217,9 @@ impl PublishTracker {
     }
 
     /// Starts the next round when the timer fires.
-    pub(super) fn tick(&mut self, now: Now, effects: &mut ListenerEffects<'_>) {
-        let expired = self.tick_due.take_if(|due| *due <= now.monotonic + TICK_INTERVAL / 10);
-        if expired.is_none() || self.ticks == 0 {
+    pub(super) fn tick(&mut self, effects: &mut ListenerEffects<'_>) {
+        // While the timer is set, this is one from before the user was dropped and loaded again.
+        if self.ticks == 0 || effects.is_timer_set(super::ROUND_TIMER) {
             return;
         }
         self.round += 1;
@@ -236,7 +230,7 @@ impl PublishTracker {
         self.pending.retain(|publication| publication.ticks != Some(0));
         self.is_changed = true;
         if self.ticks > 1 {
-            self.keep_ticking(now, self.ticks - 1, effects);
+            self.keep_ticking(self.ticks - 1, effects);
             return;
         }
         self.ticks = 0;
@@ -264,7 +258,6 @@ impl PepView<'_> {
                 let id = stanza.id().unwrap_or_default();
                 let dedup_key = DedupKey::from_parts([to.as_str(), id, payload.bytes]);
                 // The log's ids are above those of an earlier account with this name, and grow faster than its rounds.
-                let now = self.now;
                 let first = self.delivery().tail().0;
                 let new = || {
                     Box::new(PublishTracker {
@@ -277,7 +270,7 @@ impl PepView<'_> {
                 let (pep, _, out) = self.split();
                 let tracker = pep.publish_tracker.get_or_insert_with(new);
                 let stamp = tracker.stamp(dedup_key, DedupKey::from_parts([id]), sender, out);
-                tracker.keep_ticking(now, RESPONSE_TTL_TICKS, out);
+                tracker.keep_ticking(RESPONSE_TTL_TICKS, out);
                 self.update_client(client, |properties, _| {
                     let is_new = properties.get(PUBLISHES).is_none();
                     properties.set(PUBLISHES, Some(""));
@@ -308,14 +301,13 @@ impl PepView<'_> {
         let is_response =
             stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
         if is_response && stanza.from().is_some_and(|from| self.hosts().is_pubsub_service(from.domain())) {
-            let now = self.now;
             let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
             self.with_publish_tracker(|tracker, _, out| {
                 if tracker.record_response(
                     DedupKey::from_parts([stanza.id().unwrap_or_default()]),
                     DedupKey::from_parts([name]),
                 ) {
-                    tracker.keep_ticking(now, RESPONSE_TTL_TICKS, out);
+                    tracker.keep_ticking(RESPONSE_TTL_TICKS, out);
                 }
             });
         }

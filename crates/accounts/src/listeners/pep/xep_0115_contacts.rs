@@ -215,7 +215,7 @@ impl PepView<'_> {
             return;
         }
         if self.contact_clients.set_suspect_deadline(now, &from.to_bare()) {
-            self.out.set_timer(SUSPECT_TIMEOUT, super::SUSPECT_CLIENTS_TIMER);
+            self.out.ensure_timer(SUSPECT_TIMEOUT, super::SUSPECT_CLIENTS_TIMER);
         }
         let is_seen = self.roster().get(&from.to_bare()).is_some_and(|item| item.subscription.state.is_to());
         let is_remote = || matches!(self.hosts().entity_of(from), Some(EntityKey::Domain(_)));
@@ -233,6 +233,9 @@ impl PepView<'_> {
             for client in self.contact_clients.matching(&contact, |client| client.is_suspect) {
                 self.on_contact_client_lost(client);
             }
+        }
+        if let Some(next) = self.contact_clients.suspect_deadlines.front().map(|(at, _)| *at) {
+            self.out.ensure_timer(next - now.monotonic, super::SUSPECT_CLIENTS_TIMER);
         }
     }
 

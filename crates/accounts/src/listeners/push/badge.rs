@@ -28,14 +28,13 @@ impl PushRegistration {
 impl PushView<'_> {
     /// Schedules a check, since messages may have been read.
     pub(super) fn schedule_badge_check(&mut self) {
-        if self.clients.iter().any(|client| client.badge > 0) && !self.is_badge_timer_set {
-            self.is_badge_timer_set = true;
-            self.out.set_timer(CHECK_DELAY, super::BADGE_TIMER);
+        if self.clients.iter().any(|client| client.badge > 0) {
+            self.out.ensure_timer(CHECK_DELAY, super::BADGE_TIMER);
+            self.out.stay_loaded_for(super::BADGE_TIMER);
         }
     }
 
     pub(super) fn on_badge_timer(&mut self) {
-        self.is_badge_timer_set = false;
         self.emit(AccountFact::UnreadRequested(BADGE_TICKET));
     }
 

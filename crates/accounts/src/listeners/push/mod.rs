@@ -34,7 +34,7 @@ use xep_0357_push::{PUSH_RECORD, PushRegistration};
 const ACK_TIMER: u64 = 0;
 /// The timer after which the badges are checked.
 const BADGE_TIMER: u64 = 1;
-/// Timer ids from here on retry a notification.
+/// This plus the number of a client is the timer that retries its notification.
 const RETRY_TIMER_BASE: u64 = 256;
 
 /// The clients of an account that can be woken.
@@ -42,11 +42,8 @@ const RETRY_TIMER_BASE: u64 = 256;
 pub(crate) struct PushListener {
     clients: Vec<PushRegistration>,
     undecided: UndecidedMessages,
-    /// The number of the last timer for a notification.
-    timers: u32,
     /// The number of the last request to a push service.
     last_request: u64,
-    is_badge_timer_set: bool,
     /// True if the stored registrations have a pending notification.
     has_stored_pending: bool,
     /// The devices that were reported to the host.
@@ -151,7 +148,7 @@ impl AccountListener for PushListener {
 
     fn on_timer(account: &mut PushView<'_>, timer: u64) {
         match timer.checked_sub(RETRY_TIMER_BASE) {
-            Some(timer) => account.retry_push(account.now.unix, timer as u32),
+            Some(number) => account.retry_push(account.now.unix, number as u8),
             None if timer == BADGE_TIMER => account.on_badge_timer(),
             None => account.on_ack_timeout(),
         }
@@ -181,8 +178,6 @@ impl AccountListener for PushListener {
     }
 
     fn is_idle(&self) -> bool {
-        self.clients.iter().all(|client| client.pending.is_none())
-            && self.undecided.is_idle()
-            && !self.is_badge_timer_set
+        self.clients.iter().all(|client| client.pending.is_none()) && self.undecided.is_idle()
     }
 }

@@ -32,15 +32,15 @@ pub(super) struct PendingPush {
     pub reason: Option<NotificationKind>,
     /// How often it was published.
     tries: u8,
-    /// The number of the timer for the next try. `None` after the user was loaded.
+    /// True if the time of the next try is decided. It is not after the user was loaded.
     #[serde(skip)]
-    pub timer: Option<u32>,
+    pub is_scheduled: bool,
 }
 
 impl PendingPush {
     /// A notification that was not published yet.
     pub(super) fn new(reason: Option<NotificationKind>) -> Self {
-        Self { reason, tries: 0, timer: None }
+        Self { reason, tries: 0, is_scheduled: false }
     }
 
     /// Milliseconds between an error and the next try.
@@ -103,22 +103,17 @@ impl PushView<'_> {
 
     /// Sets the timer for the next try of this client's pending notification.
     pub(super) fn schedule_retry(&mut self, number: u8, after: u64) {
-        let timer = self.timers.wrapping_add(1);
-        self.timers = timer;
         if let Some(pending) = self.client(number).and_then(|client| client.pending.as_mut()) {
-            pending.timer = Some(timer);
-            self.out.set_timer(after, super::RETRY_TIMER_BASE + u64::from(timer));
+            pending.is_scheduled = true;
+            self.out.set_timer(after, super::RETRY_TIMER_BASE + u64::from(number));
         }
     }
 
-    /// Handles the retry timer with this number. Publishes its notification, if that is still pending.
-    pub(super) fn retry_push(&mut self, at: u64, timer: u32) {
-        let is_due =
-            |client: &&PushRegistration| client.pending.is_some_and(|pending| pending.timer == Some(timer));
-        let Some(number) = self.clients.iter().find(is_due).map(|client| client.number) else { return };
+    /// Handles the retry timer of the client with this number. Publishes its notification, if that is still pending.
+    pub(super) fn retry_push(&mut self, at: u64, number: u8) {
         let (push, resources, out) = self.split();
         let Some(client) = push.client(number) else { return };
-        let Some(mut pending) = client.pending.take() else { return };
+        let Some(mut pending) = client.pending.take_if(|pending| pending.is_scheduled) else { return };
         let is_connected = resources
             .iter()
             .any(|resource| resource.name() == &*client.resource && resource.session.is_some());

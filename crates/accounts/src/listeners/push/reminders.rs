@@ -80,7 +80,7 @@ impl PushView<'_> {
             }
             let is_in_rooms = resource.is_some_and(is_in_rooms);
             is_changed |= std::mem::replace(&mut client.is_in_rooms, is_in_rooms) != is_in_rooms;
-            if client.pending.is_some_and(|pending| pending.timer.is_none()) {
+            if client.pending.is_some_and(|pending| !pending.is_scheduled) {
                 untimed.push(client.number);
             }
         }

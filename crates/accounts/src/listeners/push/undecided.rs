@@ -36,7 +36,6 @@ pub(super) struct UndecidedMessages {
     /// True if the record may differ from this state.
     is_changed: bool,
     is_stored: bool,
-    is_timer_set: bool,
     /// True from the load until the sessions have attached.
     pub is_recovering: bool,
 }
@@ -204,7 +203,6 @@ impl PushView<'_> {
 
     /// Wakes the clients that have not acknowledged a message in time.
     pub(super) fn on_ack_timeout(&mut self) {
-        self.undecided.is_timer_set = false;
         let now = self.now.monotonic;
         let numbers: Vec<u8> = self.clients.iter().map(|client| client.number).collect();
         for number in numbers {
@@ -234,12 +232,11 @@ impl PushView<'_> {
         if self.undecided.is_changed && self.out.has_writes() {
             self.store_undecided();
         }
-        if self.undecided.is_timer_set || self.undecided.is_idle() {
+        if self.undecided.is_idle() || self.out.is_timer_set(super::ACK_TIMER) {
             return;
         }
         let deadline = self.undecided.unacked.iter().map(|message| message.deadline).min();
         let after = deadline.map_or(ACK_TIMEOUT, |deadline| deadline.saturating_sub(self.now.monotonic));
-        self.undecided.is_timer_set = true;
         self.out.set_timer(after, super::ACK_TIMER);
     }
 

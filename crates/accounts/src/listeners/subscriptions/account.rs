@@ -39,7 +39,6 @@ pub(crate) struct AccountMucSub {
     pub(super) reading: BTreeSet<Box<str>>,
     /// True if a client may be able to take more, or may have acknowledged some.
     pub(super) is_due: bool,
-    is_timer_set: bool,
 }
 
 pub(super) type AccountMucSubView<'a> = AccountView<'a, AccountMucSub>;
@@ -134,7 +133,6 @@ impl AccountListener for AccountMucSub {
     }
 
     fn on_timer(account: &mut AccountMucSubView<'_>, _: u64) {
-        account.is_timer_set = false;
         account.is_due = true;
         account.save_all();
     }
@@ -144,7 +142,7 @@ impl AccountListener for AccountMucSub {
     }
 
     fn is_idle(&self) -> bool {
-        !self.is_timer_set && self.reading.is_empty()
+        self.reading.is_empty()
     }
 }
 
@@ -341,9 +339,8 @@ impl AccountMucSubView<'_> {
 
     /// Sets the timer that stores the positions and retries failed work.
     pub(super) fn set_timer(&mut self) {
-        if !std::mem::replace(&mut self.is_timer_set, true) {
-            self.out.set_timer(SAVE_DELAY, 0);
-        }
+        self.out.ensure_timer(SAVE_DELAY, 0);
+        self.out.stay_loaded_for(0);
     }
 
     fn save_all(&mut self) {

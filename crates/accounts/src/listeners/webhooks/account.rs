@@ -110,12 +110,7 @@ impl AccountListener for AccountWebhooks {
     }
 
     fn on_timer(account: &mut AccountWebhooksView<'_>, _: u64) {
-        account.positions.is_timer_set = false;
         account.store_positions();
-    }
-
-    fn is_idle(&self) -> bool {
-        !self.positions.is_timer_set
     }
 
     fn watches_absence(hosts: &Hosts, domain: &str) -> bool {

@@ -33,8 +33,6 @@ pub(super) struct RoomPositions {
     /// True if they are those of the previous entity, and were not compared with the clients yet.
     #[serde(skip)]
     is_recovered: bool,
-    #[serde(skip)]
-    pub is_timer_set: bool,
     /// True if one of the occupant sessions may have ended in this event.
     #[serde(skip)]
     has_ended_session: bool,
@@ -96,7 +94,7 @@ impl AccountWebhooksView<'_> {
         let is_from_room =
             stanza.kind() == StanzaKind::Message && stanza.message_type() == MessageType::Groupchat;
         if is_from_room
-            && (is_subject(stanza) || !self.positions.is_timer_set && !is_delayed(stanza))
+            && (is_subject(stanza) || !self.out.is_timer_set(0) && !is_delayed(stanza))
             && stanza.from().is_some_and(|from| self.hosts().is_room_service(from.domain()))
         {
             self.store_positions();
@@ -126,10 +124,8 @@ impl AccountWebhooksView<'_> {
             }
             out.put(STATE, POSITIONS_RECORD, stored::encode(positions));
         }
-        if !positions.is_timer_set {
-            positions.is_timer_set = true;
-            out.set_timer(UPDATE_INTERVAL, 0);
-        }
+        out.ensure_timer(UPDATE_INTERVAL, 0);
+        out.stay_loaded_for(0);
     }
 
     /// Notes that a client may be in fewer rooms now.

@@ -30,17 +30,16 @@ impl User {
     }
 
     /// Starts the retention time anew, if there are records of senders and no account.
-    pub(crate) fn schedule_history_expiry(&mut self, effects: &mut Effects) {
+    pub(crate) fn schedule_history_expiry(&self, effects: &mut Effects) {
         if self.is_removed() && self.delivery.has_history() {
-            self.history_timers = self.history_timers.saturating_add(1);
             UserTimer::SenderHistory.set(RETENTION, effects);
+            effects.stay_loaded_for(UserTimer::SenderHistory.token());
         }
     }
 
-    /// Deletes the records when the last timer fires, unless the name has an account again.
+    /// Deletes the records when the timer fires, unless the name has an account again.
     pub(crate) fn on_history_timer(&mut self, effects: &mut Effects) {
-        self.history_timers = self.history_timers.saturating_sub(1);
-        if self.history_timers == 0 && self.is_removed() {
+        if self.is_removed() {
             self.cancel_history_expiry(effects);
             self.delivery.delete_history(effects);
         }

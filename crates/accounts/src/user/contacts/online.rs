@@ -30,7 +30,6 @@ const DELIVERY_GRACE: u64 = 5_000;
 #[derive(Debug, Default)]
 pub(crate) struct OnlineRecords {
     records: BTreeMap<Box<str>, OrphanedRecord>,
-    is_due: bool,
 }
 
 #[derive(Debug)]
@@ -118,7 +117,7 @@ impl User {
             resource.is_recorded = true;
         } else if std::mem::take(&mut resource.is_recorded) {
             self.online.records.insert(resource.name().into(), OrphanedRecord::Notified(now.monotonic));
-            self.schedule_online_cleanup(effects);
+            UserTimer::OnlineCleanup.ensure(RECORD_TTL, effects);
         }
     }
 
@@ -200,18 +199,11 @@ impl User {
                 _ => effects.delete(ONLINE, name),
             }
         }
-        self.schedule_online_cleanup(effects);
-    }
-
-    fn schedule_online_cleanup(&mut self, effects: &mut Effects) {
-        if !std::mem::replace(&mut self.online.is_due, true) {
-            UserTimer::OnlineCleanup.set(RECORD_TTL, effects);
-        }
+        UserTimer::OnlineCleanup.ensure(RECORD_TTL, effects);
     }
 
     /// Removes records of resources, some time after contacts were notified of their end.
     pub(crate) fn clean_up_online(&mut self, now: Now, effects: &mut Effects) {
-        self.online.is_due = false;
         let is_expired = |record: &OrphanedRecord| match record {
             OrphanedRecord::Notified(at) | OrphanedRecord::PreviouslyNotified(at) => {
                 at.saturating_add(RECORD_TTL) <= now.monotonic
@@ -223,7 +215,7 @@ impl User {
             effects.delete(ONLINE, name);
         }
         if self.online.records.values().any(|record| !matches!(record, OrphanedRecord::Loaded(_))) {
-            self.schedule_online_cleanup(effects);
+            UserTimer::OnlineCleanup.ensure(RECORD_TTL, effects);
         }
     }
 }

@@ -45,7 +45,6 @@ const RESYNC_BATCH_SIZE: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct PendingPresenceResync {
     contacts: VecDeque<BareJid>,
-    is_due: bool,
     /// True if presence has to be exchanged with all contacts, because the previous owner was lost.
     is_full_resync_due: bool,
 }
@@ -149,15 +148,14 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    fn schedule_resync(&mut self, effects: &mut Effects) {
-        if !self.pending_presence.is_empty() && !std::mem::replace(&mut self.pending_presence.is_due, true) {
-            UserTimer::Resync.set(RESYNC_DELAY + u64::from(self.jid_hash()) % RESYNC_DELAY, effects);
+    fn schedule_resync(&self, effects: &mut Effects) {
+        if !self.pending_presence.is_empty() {
+            UserTimer::Resync.ensure(RESYNC_DELAY + u64::from(self.jid_hash()) % RESYNC_DELAY, effects);
         }
     }
 
     /// Exchanges presence with the next batch of pending contacts. Each is finished before the next.
     pub(crate) fn resync_next(&mut self, effects: &mut Effects) {
-        self.pending_presence.is_due = false;
         let count = RESYNC_BATCH_SIZE.min(self.pending_presence.contacts.len());
         let next: Vec<BareJid> = self.pending_presence.contacts.drain(..count).collect();
         for contact in next {
@@ -181,7 +179,7 @@ impl User {
         let is_due = self.hosts.is_clustered && self.resources.iter().any(|r| r.presence.is_some());
         if is_due {
             self.pending_presence.is_full_resync_due = true;
-            UserTimer::ResyncAll.set(u64::from(self.jid_hash()) % RESYNC_JITTER, effects);
+            UserTimer::ResyncAll.ensure(u64::from(self.jid_hash()) % RESYNC_JITTER, effects);
         }
         is_due
     }

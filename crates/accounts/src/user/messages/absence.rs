@@ -26,7 +26,6 @@ const CHECK_INTERVAL: u64 = 5_000;
 pub(crate) struct AbsenceWatch {
     /// True if a watched entry may wait. Then a start or a takeover has to load the account.
     pub is_watching: bool,
-    is_timer_set: bool,
     /// True while the store query is in flight, or until the timer fires if the store fails.
     is_reading: bool,
 }
@@ -87,7 +86,7 @@ impl User {
 
     /// Runs after each event. Reads the watched entries that are due.
     pub(crate) fn watch_absence(&mut self, now: Now, effects: &mut Effects) {
-        let AbsenceWatch { is_watching, is_timer_set, is_reading } = self.inbox.absence;
+        let AbsenceWatch { is_watching, is_reading } = self.inbox.absence;
         if !is_watching {
             return;
         }
@@ -95,7 +94,7 @@ impl User {
         if is_reading || self.reattach.is_some() {
             return;
         }
-        if is_timer_set
+        if UserTimer::Absence.is_set(effects)
             && self.resources.iter().all(|resource| resource.session.is_some())
             && self.is_present(None)
         {
@@ -106,9 +105,7 @@ impl User {
             self.inbox.absence.is_watching = false;
             return;
         }
-        if !std::mem::replace(&mut self.inbox.absence.is_timer_set, true) {
-            UserTimer::Absence.set(CHECK_INTERVAL, effects);
-        }
+        UserTimer::Absence.ensure(CHECK_INTERVAL, effects);
         self.read_overdue(now, effects);
     }
 
@@ -127,7 +124,6 @@ impl User {
 
     /// Called when the timer of the watch fires.
     pub(crate) fn on_absence_timer(&mut self) {
-        self.inbox.absence.is_timer_set = false;
         self.inbox.absence.is_reading = false;
     }
 

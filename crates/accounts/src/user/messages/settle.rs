@@ -23,15 +23,8 @@ const SETTLED_SENT_MAX: usize = 16;
 impl User {
     /// Called when the timer for received messages fires.
     pub(crate) fn settle_received(&mut self, now: Now, effects: &mut Effects) {
-        self.is_settle_due = false;
         self.write_settled_received(now, effects);
         self.record_delivered(effects);
-    }
-
-    /// Called when the timer for sent messages fires.
-    pub(crate) fn settle_sent(&mut self, now: Now, effects: &mut Effects) {
-        self.is_sent_settle_due = false;
-        self.write_settled_sent(now, effects);
     }
 
     /// Removes the settled entries of messages to rooms, before the account may become a participant of a room. That
@@ -75,9 +68,8 @@ impl User {
         let is_urgent = self.delivery.settle_urgency() == SettleUrgency::Immediate;
         if is_urgent || self.delivery.settled_count() >= SETTLED_SENT_MAX {
             self.write_settled_sent(now, effects);
-        } else if self.delivery.settled_count() > 0 && !self.is_sent_settle_due {
-            self.is_sent_settle_due = true;
-            UserTimer::SettleSent.set(SETTLE_SENT_DELAY, effects);
+        } else if self.delivery.settled_count() > 0 {
+            UserTimer::SettleSent.ensure(SETTLE_SENT_DELAY, effects);
         }
         self.record_idle_if_quiet(effects);
         if self.inbox.unrecorded() >= SETTLED_MAX {
@@ -86,10 +78,8 @@ impl User {
         if !self.settled.is_empty() && (!effects.writes().is_empty() || self.settled.len() >= SETTLED_MAX) {
             self.write_settled_received(now, effects);
         }
-        let is_due = !self.settled.is_empty() || self.inbox.unrecorded() > 0;
-        if is_due && !self.is_settle_due {
-            self.is_settle_due = true;
-            UserTimer::SettleReceived.set(SETTLE_DELAY, effects);
+        if !self.settled.is_empty() || self.inbox.unrecorded() > 0 {
+            UserTimer::SettleReceived.ensure(SETTLE_DELAY, effects);
         }
     }
 

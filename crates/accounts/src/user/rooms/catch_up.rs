@@ -74,8 +74,8 @@ impl User {
             effects.send(EntityKey::Room(room), EntityEvent::Relay(query));
             true
         });
-        if self.rooms.sync_requests.start_tick() {
-            UserTimer::RoomCatchUp.set(TICK_INTERVAL, effects);
+        if self.rooms.sync_requests.awaits_tick() {
+            UserTimer::RoomCatchUp.ensure(TICK_INTERVAL, effects);
         }
     }
 

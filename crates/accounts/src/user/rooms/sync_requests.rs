@@ -30,11 +30,10 @@ pub(super) struct RoomSyncRequest {
 #[derive(Debug, Default)]
 struct RoomSyncState {
     requests: Vec<RoomSyncRequest>,
-    is_timer_set: bool,
 }
 
 impl ConstEmpty for RoomSyncState {
-    const EMPTY: &'static Self = &Self { requests: Vec::new(), is_timer_set: false };
+    const EMPTY: &'static Self = &Self { requests: Vec::new() };
 }
 
 #[derive(Debug, Default)]
@@ -157,10 +156,9 @@ impl RoomSyncRequests {
         }
     }
 
-    /// Returns true if the timer for the next tick has to be set.
-    pub(super) fn start_tick(&mut self) -> bool {
+    /// True if a request waits for a tick.
+    pub(super) fn awaits_tick(&self) -> bool {
         self.0.requests.iter().any(|request| request.ticks > 0)
-            && !std::mem::replace(&mut self.0.is_timer_set, true)
     }
 
     /// Called when the timer fires. Counts down the ticks of all requests.
@@ -169,7 +167,6 @@ impl RoomSyncRequests {
             *self = Self::default();
             return;
         }
-        self.0.is_timer_set = false;
         for request in self.0.requests.iter_mut() {
             request.ticks = request.ticks.saturating_sub(1);
         }

@@ -429,7 +429,6 @@ impl User {
 
     /// Pings the rooms that have been silent for too long.
     pub(super) fn send_self_pings(&mut self, now: Now, effects: &mut Effects) {
-        self.rooms.remote_occupants.due = None;
         let mut pings = Vec::new();
         for occupant in self
             .rooms
@@ -452,14 +451,12 @@ impl User {
         self.schedule_self_pings(now, effects);
     }
 
-    fn schedule_self_pings(&mut self, now: Now, effects: &mut Effects) {
+    fn schedule_self_pings(&self, now: Now, effects: &mut Effects) {
         let next = self.rooms.remote_occupants.occupants.iter().map(|occupant| occupant.next_ping);
         let next =
             next.chain(self.rooms.remote_occupants.pending_leaves.iter().filter_map(PendingLeave::due)).min();
-        if let Some(next) = next.filter(|next| self.rooms.remote_occupants.due.is_none_or(|due| *next < due))
-        {
-            self.rooms.remote_occupants.due = Some(next);
-            UserTimer::SelfPing.set(next.saturating_sub(now.monotonic), effects);
+        if let Some(next) = next {
+            UserTimer::SelfPing.ensure(next.saturating_sub(now.monotonic), effects);
         }
     }
 }

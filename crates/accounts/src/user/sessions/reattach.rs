@@ -33,8 +33,6 @@ pub(crate) struct ReattachState {
     pub(super) is_open: bool,
     /// Sessions that have not attached yet.
     pub(crate) expected: Vec<ExpectedResource>,
-    /// When waiting for them ends, on the monotonic clock.
-    deadline: u64,
     /// Resources whose sessions will not attach.
     pub(crate) lost: Vec<ExpectedResource>,
     /// Unconfirmed stanzas of the sessions that have attached.
@@ -97,24 +95,14 @@ impl User {
         }
         let (expected, gone) = lost.resources.into_iter().partition(|expected| expected.session.is_some());
         let is_open = lost.awaits_reattach;
-        let deadline = now.monotonic.saturating_add(TAKEOVER_ATTACH_TIMEOUT);
-        self.reattach = Some(Box::new(ReattachState {
-            is_open,
-            expected,
-            deadline,
-            lost: gone,
-            ..ReattachState::default()
-        }));
+        self.reattach =
+            Some(Box::new(ReattachState { is_open, expected, lost: gone, ..ReattachState::default() }));
         self.finish_reattach_if_complete(now, effects);
     }
 
     /// Called when the timeout expires. Sessions that have not attached are not expected any more.
     pub(crate) fn on_reattach_timeout(&mut self, now: Now, effects: &mut Effects) {
         if let Some(reattach) = &mut self.reattach {
-            if let left @ 1.. = reattach.deadline.saturating_sub(now.monotonic) {
-                // An earlier user set this timer, and was lost as well.
-                return UserTimer::Reattach.set(left, effects);
-            }
             reattach.lost.append(&mut reattach.expected);
         }
         self.finish_reattach_if_complete(now, effects);

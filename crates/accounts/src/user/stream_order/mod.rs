@@ -367,7 +367,6 @@ impl User {
 
     /// Called when the timer [`UserTimer::Order`] fires.
     pub(super) fn on_order_timer(&mut self, now: Now, effects: &mut Effects) {
-        self.is_order_timer_set = false;
         for resource in &mut self.resources {
             if !resource.in_flight.is_empty() {
                 resource.in_flight.expire(now);
@@ -378,8 +377,8 @@ impl User {
     }
 
     /// Sets the timer for the next timeout, unless it is set.
-    fn set_order_timer(&mut self, now: Now, effects: &mut Effects) {
-        if self.is_order_timer_set {
+    fn set_order_timer(&self, now: Now, effects: &mut Effects) {
+        if UserTimer::Order.is_set(effects) {
             return;
         }
         let in_flight = self
@@ -387,7 +386,6 @@ impl User {
             .iter()
             .flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
         if let Some(deadline) = in_flight.map(|stanza| stanza.deadline).min() {
-            self.is_order_timer_set = true;
             // A stanza that is tracked later can have an earlier deadline than a room's messages.
             let delay = deadline.saturating_sub(now.monotonic).min(RESPONSE_TIMEOUT);
             // The extra second joins the timeouts of a burst.

@@ -12,7 +12,7 @@ pub use urgency::SettleUrgency;
 use super::dedup::{exchange_key, rejection_key};
 use super::entry::{EntryDirection, LogEntry};
 use super::{DedupKey, ReliableDelivery};
-use crate::{Hosts, RouteTarget, webhooks};
+use crate::{Hosts, RouteTarget, timeouts, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
@@ -23,8 +23,6 @@ use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
 /// The token of the timer that retransmits forwards. The entity hands it to [`ReliableDelivery::on_retry_timer`].
 pub const RETRY_TIMER: u64 = 0;
-/// Milliseconds after which an unconfirmed forward is sent again.
-const RETRY_TIMEOUT: u64 = 5_000;
 /// Milliseconds until a retry if the recipient is unreachable. It reports when it is back, but that report may be lost.
 const DEFERRED_RETRY_TIMEOUT: u64 = 60_000;
 /// Milliseconds after which a message to another server is stamped with the time at which it was sent.
@@ -51,7 +49,6 @@ pub(super) struct Outbox {
     remote: usize,
     /// How many of them were refused.
     rejected: usize,
-    is_retry_due: bool,
     /// Confirmed entries, which a later write settles in the log.
     settled: Vec<SettledEntry>,
     /// The highest urgency among the confirmed entries.
@@ -475,7 +472,6 @@ impl ReliableDelivery {
 
     /// Handles the timer [`RETRY_TIMER`].
     pub fn on_retry_timer(&mut self, now: Now, effects: &mut Effects) {
-        self.outbox.is_retry_due = false;
         if !self.bounces.is_empty() {
             self.retry_bounces(effects);
         }
@@ -488,7 +484,7 @@ impl ReliableDelivery {
             Some(target) => entry.target == *target,
             None if entry.rejection.is_some() || entry.is_held => false,
             None if entry.is_deferred => entry.sent_at + DEFERRED_RETRY_TIMEOUT <= now.monotonic,
-            None => entry.sent_at == 0 || entry.sent_at + RETRY_TIMEOUT <= now.monotonic,
+            None => entry.sent_at == 0 || entry.sent_at + timeouts::FORWARD_RETRY <= now.monotonic,
         };
         let links_previous = self.links_previous();
         let mut last = HashMap::new();
@@ -524,10 +520,9 @@ impl ReliableDelivery {
         self.schedule_retry(effects);
     }
 
-    pub(super) fn schedule_retry(&mut self, effects: &mut Effects) {
-        if !self.is_idle() && !self.outbox.is_retry_due {
-            self.outbox.is_retry_due = true;
-            effects.set_timer(RETRY_TIMEOUT, RETRY_TIMER);
+    pub(super) fn schedule_retry(&self, effects: &mut Effects) {
+        if !self.is_idle() {
+            effects.ensure_timer(timeouts::FORWARD_RETRY, RETRY_TIMER);
         }
     }
 }
@@ -555,7 +550,7 @@ mod tests {
             );
         }
         let mut effects = Effects::new();
-        delivery.on_retry_timer(at(2 + RETRY_TIMEOUT), &mut effects);
+        delivery.on_retry_timer(at(2 + timeouts::FORWARD_RETRY), &mut effects);
         assert!(
             matches!(effects.outgoing(), [OutgoingEffect::Event(_, EntityEvent::Forward(_))]),
             "{effects:?}"

@@ -40,7 +40,6 @@ pub(crate) struct RoomMucSub {
     pub(super) unconfirmed_ends: BTreeMap<BareJid, LogId>,
     /// When the scripts may be asked about the suspended subscribers again, on the monotonic clock.
     pub(super) next_suspended_check: u64,
-    is_polling: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -167,7 +166,6 @@ impl RoomListener for RoomMucSub {
     }
 
     fn on_timer(room: &mut RoomMucSubView<'_>, _: u64) {
-        room.is_polling = false;
         let last = room.last_message();
         let told = LogId(room.progress.told);
         // A closed domain's room polls too, since nothing would load it when the domain is opened again.
@@ -199,16 +197,13 @@ impl RoomListener for RoomMucSub {
     fn subscribers(&self) -> Option<&RoomSubscribers> {
         Some(&self.all)
     }
-
-    fn is_idle(&self) -> bool {
-        !self.is_polling
-    }
 }
 
 impl RoomMucSubView<'_> {
     fn schedule_poll(&mut self, milliseconds: u64) {
-        if !std::mem::replace(&mut self.is_polling, true) {
+        if !self.out.is_timer_set(0) {
             self.out.set_timer(milliseconds, 0);
+            self.out.stay_loaded_for(0);
         }
     }
 

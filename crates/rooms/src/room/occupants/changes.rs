@@ -44,7 +44,6 @@ pub(crate) struct RecentPresenceChanges {
     forgotten_at: u64,
     /// True if the store has the [`CHANGING_RECORD`].
     is_marked: bool,
-    is_timer_set: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -149,10 +148,8 @@ impl Room {
                 effects.put(ROOM, CHANGING_RECORD, "");
             }
         }
-        let changes = &mut self.presence_changes;
-        if (changes.is_marked || !changes.at.is_empty()) && !changes.is_timer_set {
-            changes.is_timer_set = true;
-            RoomTimer::Changes.set(CHANGE_TTL, effects);
+        if self.presence_changes.is_marked || !self.presence_changes.at.is_empty() {
+            RoomTimer::Changes.ensure(CHANGE_TTL, effects);
         }
     }
 
@@ -160,7 +157,6 @@ impl Room {
     pub(crate) fn expire_changes(&mut self, now: Now, effects: &mut Effects) {
         let older_max = if self.hosts.is_clustered && !self.occupants.is_empty() { OLDER_MAX } else { 0 };
         let changes = &mut self.presence_changes;
-        changes.is_timer_set = false;
         let reported_before = changes.reported;
         let is_expired =
             |change: &PresenceChange| change.monotonic.saturating_add(CHANGE_TTL) <= now.monotonic;

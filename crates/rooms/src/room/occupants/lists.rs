@@ -65,7 +65,6 @@ impl OccupantListTransfer {
 pub(crate) struct OccupantListTransfers {
     in_flight: HashMap<FullJid, OccupantListTransfer>,
     last: u64,
-    is_timer_set: bool,
 }
 
 impl OccupantListTransfers {
@@ -161,10 +160,7 @@ impl Room {
         list.has_waited = false;
         self.send_list_ping(&list, effects);
         self.occupant_lists.in_flight.insert(list.client.clone(), list);
-        if !self.occupant_lists.is_timer_set {
-            self.occupant_lists.is_timer_set = true;
-            RoomTimer::Lists.set(PING_TIMEOUT, effects);
-        }
+        RoomTimer::Lists.ensure(PING_TIMEOUT, effects);
         None
     }
 
@@ -233,7 +229,6 @@ impl Room {
 
     /// The timer has expired: retries the pings that have no response.
     pub(crate) fn on_list_timer(&mut self, now: Now, effects: &mut Effects) {
-        self.occupant_lists.is_timer_set = false;
         let mut late = Vec::new();
         for list in self.occupant_lists.in_flight.values_mut() {
             if list.has_waited {
@@ -248,9 +243,8 @@ impl Room {
                 self.send_list_ping(list, effects);
             }
         }
-        if !self.occupant_lists.is_empty() && !self.occupant_lists.is_timer_set {
-            self.occupant_lists.is_timer_set = true;
-            RoomTimer::Lists.set(PING_TIMEOUT, effects);
+        if !self.occupant_lists.is_empty() {
+            RoomTimer::Lists.ensure(PING_TIMEOUT, effects);
         }
     }
 

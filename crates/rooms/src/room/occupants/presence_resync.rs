@@ -43,9 +43,7 @@ impl PendingOccupantPresence {
 
     /// The client gets the presence of this nickname a moment later.
     pub(crate) fn add(&mut self, client: FullJid, nick: &str, effects: &mut Effects) {
-        if self.is_empty() {
-            RoomTimer::PendingPresence.set(RETRY_DELAY, effects);
-        }
+        RoomTimer::PendingPresence.ensure(RETRY_DELAY, effects);
         if self.entries.len() < PENDING_MAX {
             self.entries.insert((client, nick.into()));
         } else if self.nicks.len() < NICKS_MAX || self.nicks.contains(nick) {

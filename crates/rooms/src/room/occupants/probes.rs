@@ -47,7 +47,6 @@ pub(crate) struct OccupantProbes {
     /// Blocked joins, and the later presence of their clients.
     blocked: Vec<Stanza>,
     blocked_retries: u32,
-    is_blocked_timer_set: bool,
 }
 
 fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
@@ -113,7 +112,7 @@ impl Room {
             for client in remote.iter() {
                 self.probe_remote_client(client, effects);
             }
-            self.schedule_remote_check(effects);
+            Self::schedule_remote_check(effects);
         }
         if restored.is_empty() {
             return;
@@ -208,15 +207,12 @@ impl Room {
             return false;
         }
         probes.blocked.push(request.clone());
-        if !std::mem::replace(&mut probes.is_blocked_timer_set, true) {
-            RoomTimer::BlockedJoins.set(BLOCKED_RETRY_INTERVAL, effects);
-        }
+        RoomTimer::BlockedJoins.ensure(BLOCKED_RETRY_INTERVAL, effects);
         true
     }
 
     /// Handles the blocked joins again.
     pub(crate) fn retry_blocked_joins(&mut self, now: Now, effects: &mut Effects) {
-        self.probes.is_blocked_timer_set = false;
         self.probes.blocked_retries += 1;
         for stanza in std::mem::take(&mut self.probes.blocked) {
             self.handle_presence(now, &stanza, effects);

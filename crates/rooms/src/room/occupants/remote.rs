@@ -15,7 +15,6 @@ const IDLE_TIMEOUT: u64 = 10 * 60_000;
 #[derive(Debug, Default)]
 pub(crate) struct RemoteActivity {
     active: HashSet<FullJid>,
-    is_timer_set: bool,
 }
 
 impl Room {
@@ -39,20 +38,16 @@ impl Room {
         let client = from.and_then(Jid::to_full).filter(|from| self.is_remote(from));
         let Some(client) = client.filter(|client| self.occupants.by_client(client).is_some()) else { return };
         self.remote_activity.active.insert(client);
-        self.schedule_remote_check(effects);
+        Self::schedule_remote_check(effects);
     }
 
     /// Starts the timer for the next check, unless it runs.
-    pub(crate) fn schedule_remote_check(&mut self, effects: &mut Effects) {
-        if !self.remote_activity.is_timer_set {
-            self.remote_activity.is_timer_set = true;
-            RoomTimer::RemoteCheck.set(IDLE_TIMEOUT, effects);
-        }
+    pub(crate) fn schedule_remote_check(effects: &mut Effects) {
+        RoomTimer::RemoteCheck.ensure(IDLE_TIMEOUT, effects);
     }
 
     /// Checks every client that has been silent.
     pub(crate) fn check_remote_clients(&mut self, effects: &mut Effects) {
-        self.remote_activity.is_timer_set = false;
         let active = std::mem::take(&mut self.remote_activity.active);
         let domains = self.remote_domains();
         let clients =
@@ -61,7 +56,7 @@ impl Room {
             self.probe_remote_client(&client, effects);
         }
         if !domains.is_empty() {
-            self.schedule_remote_check(effects);
+            Self::schedule_remote_check(effects);
         }
     }
 

@@ -29,18 +29,11 @@ pub(crate) struct UnconfirmedPresence {
     pub(super) joins: BTreeMap<FullJid, UnconfirmedJoin>,
     /// The last number given to a round.
     round: u64,
-    is_timer_set: bool,
 }
 
 impl ConstEmpty for UnconfirmedPresence {
-    const EMPTY: &'static Self = &Self {
-        nicks: BTreeMap::new(),
-        last: 0,
-        domains: BTreeMap::new(),
-        joins: BTreeMap::new(),
-        round: 0,
-        is_timer_set: false,
-    };
+    const EMPTY: &'static Self =
+        &Self { nicks: BTreeMap::new(), last: 0, domains: BTreeMap::new(), joins: BTreeMap::new(), round: 0 };
 }
 
 impl UnconfirmedPresence {
@@ -132,7 +125,6 @@ impl Room {
         self.resend_lost_joins(now, effects);
         let present = self.receiving_domains();
         let unconfirmed = &mut *self.unconfirmed;
-        unconfirmed.is_timer_set = false;
         unconfirmed.domains.retain(|key, _| present.contains(key));
         let confirmed =
             unconfirmed.domains.values().map(|domain| domain.confirmed).min().unwrap_or(unconfirmed.last);
@@ -156,12 +148,9 @@ impl Room {
         }
     }
 
-    pub(super) fn schedule_receipt_request(&mut self, effects: &mut Effects) {
-        let unconfirmed = &mut *self.unconfirmed;
-        let is_waiting = !unconfirmed.nicks.is_empty() || !unconfirmed.joins.is_empty();
-        if is_waiting && !unconfirmed.is_timer_set {
-            unconfirmed.is_timer_set = true;
-            RoomTimer::Receipts.set(POLL_INTERVAL, effects);
+    pub(super) fn schedule_receipt_request(&self, effects: &mut Effects) {
+        if !self.unconfirmed.nicks.is_empty() || !self.unconfirmed.joins.is_empty() {
+            RoomTimer::Receipts.ensure(POLL_INTERVAL, effects);
         }
     }
 

@@ -21,8 +21,6 @@ pub(crate) struct VisibilityUpdate {
     is_dirty: bool,
     /// The limit was lowered, and more occupants may still be shown than it allows.
     is_limit_lowered: bool,
-    /// The timer for the rest of the work is set.
-    is_timer_set: bool,
 }
 
 /// The most occupants who are shown besides the moderators.
@@ -57,21 +55,14 @@ impl Room {
         self.invalidate_visibility();
     }
 
-    /// The timer has expired: continues the work.
-    pub(crate) fn on_visibility_timer(&mut self, effects: &mut Effects) {
-        self.visibility.is_timer_set = false;
-        self.update_visibility(effects);
-    }
-
     /// Called after each event. Gives voice to visitors if the room is no longer moderated. Shows occupants who now fit
     /// within the limit, and hides those who are no longer to be shown.
     pub(crate) fn update_visibility(&mut self, effects: &mut Effects) {
         self.visibility.is_dirty |= self.occupants.take_left();
-        if !self.visibility.is_dirty || self.visibility.is_timer_set {
+        if !self.visibility.is_dirty || effects.is_timer_set(RoomTimer::Visibility as u64) {
             return;
         }
         if !self.grant_pending_voice(BATCH_SIZE, effects) {
-            self.visibility.is_timer_set = true;
             RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
             return;
         }
@@ -100,7 +91,6 @@ impl Room {
                 self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
             }
         }
-        self.visibility.is_timer_set = true;
         RoomTimer::Visibility.set(BATCH_INTERVAL, effects);
     }
 }

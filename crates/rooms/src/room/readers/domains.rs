@@ -26,7 +26,6 @@ const ADDRESS_BYTES_MAX: usize = 1024 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct RemoteReaders {
     settled: BTreeMap<EntityKey, LogId>,
-    is_timer_set: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -140,7 +139,6 @@ impl Room {
 
     /// The timer has expired. Reports the end of the log to the domains. Each responds once nothing waits for its server.
     pub(crate) fn poll_domains(&mut self, effects: &mut Effects) {
-        self.remote_readers.is_timer_set = false;
         for domain in self.remote_readers.settled.keys() {
             let step = self.build_advance(domain, (self.last_message, self.last_message));
             Self::send_advance(domain, step, self.empty_message(), effects);
@@ -148,10 +146,9 @@ impl Room {
         self.schedule_domain_poll(effects);
     }
 
-    fn schedule_domain_poll(&mut self, effects: &mut Effects) {
-        if !self.remote_readers.settled.is_empty() && !self.remote_readers.is_timer_set {
-            self.remote_readers.is_timer_set = true;
-            RoomTimer::Domains.set(POLL_INTERVAL, effects);
+    fn schedule_domain_poll(&self, effects: &mut Effects) {
+        if !self.remote_readers.settled.is_empty() {
+            RoomTimer::Domains.ensure(POLL_INTERVAL, effects);
         }
     }
 

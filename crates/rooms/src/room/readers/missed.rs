@@ -19,9 +19,7 @@ pub(crate) struct LaggingClients(BTreeSet<FullJid>);
 impl Room {
     /// Notes that a client did not get a stanza.
     pub(crate) fn record_missed(&mut self, client: FullJid, effects: &mut Effects) {
-        if self.missed.0.is_empty() {
-            RoomTimer::Missed.set(RETRY_DELAY, effects);
-        }
+        RoomTimer::Missed.ensure(RETRY_DELAY, effects);
         if self.missed.0.len() < NON_OCCUPANTS_MAX || self.occupants.by_client(&client).is_some() {
             self.missed.0.insert(client);
         }

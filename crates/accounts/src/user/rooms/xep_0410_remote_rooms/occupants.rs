@@ -41,8 +41,6 @@ impl RemoteOccupant {
 #[derive(Debug, Default)]
 pub(crate) struct RemoteOccupants {
     pub(super) occupants: Vec<RemoteOccupant>,
-    /// When the timer fires, on the monotonic clock.
-    pub(super) due: Option<u64>,
     /// The leaves that happened recently, or while messages of the account were in flight.
     pub(super) pending_leaves: Vec<PendingLeave>,
     /// True if the store has a record of pending leaves.
@@ -54,7 +52,6 @@ pub(crate) struct RemoteOccupants {
 impl ConstEmpty for RemoteOccupants {
     const EMPTY: &'static Self = &Self {
         occupants: Vec::new(),
-        due: None,
         pending_leaves: Vec::new(),
         has_record: false,
         is_nick_limit_reported: false,
