@@ -93,6 +93,8 @@ impl fmt::Debug for Password {
 pub struct Effects {
     pub(crate) writes: Vec<StoreWrite>,
     pub(crate) outgoing: Vec<OutgoingEffect>,
+    /// Requests that had been parked, and were handled in this event.
+    pub(crate) resumed: Vec<Stanza>,
     /// The wake-ups that the timers need, each with its delay and its token.
     pub(crate) wake_ups: Vec<(u64, u64)>,
     /// The shell lends its timers for the time of the event.
@@ -224,6 +226,17 @@ impl Effects {
     /// Keeps the entity loaded until a timer that is set has fired, because its handler needs state in memory.
     pub fn stay_loaded_for(&mut self, token: u64) {
         self.timers.keep_loaded(token);
+    }
+
+    /// The time of the event, on the monotonic clock.
+    pub fn now(&self) -> u64 {
+        self.now
+    }
+
+    /// Records that a parked request is handled in this event. If the event's writes are refused, the entity's successor
+    /// gets the request again, like one that has just arrived.
+    pub fn resume(&mut self, request: &Stanza) {
+        self.resumed.push(request.clone());
     }
 
     /// The writes.

@@ -7,7 +7,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_xmpp::{PresenceType, Stanza, StanzaKind, StreamCondition, StreamError};
+use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaKind, StreamCondition, StreamError};
 
 /// The instructions of a shell to its caller, in order.
 #[derive(Debug)]
@@ -118,11 +118,10 @@ impl<E: Entity> Shell<E> {
             // The entity must finish any work that this event has deferred, because there is no later chance.
             self.entity.retire(now, why, &mut effects);
         }
+        let resumed = std::mem::take(&mut effects.resumed);
         self.apply_effects(effects, None, out);
-        if !self.is_durable()
-            && let Some(stanza) = relayed
-        {
-            self.relayed.push_back((self.issued, stanza));
+        if !self.is_durable() {
+            self.relayed.extend(relayed.into_iter().chain(resumed).map(|stanza| (self.issued, stanza)));
         }
     }
 
@@ -200,6 +199,25 @@ impl<E: Entity> Shell<E> {
         let mut events = VecDeque::from(entity.hand_over(&mut effects));
         events.extend(relayed.into_iter().map(|(_, stanza)| EntityEvent::Relay(stanza)));
         events.extend(loading.into_iter().flatten());
+        // A parked request can be among the relayed stanzas too.
+        let mut repeated = BTreeSet::new();
+        events.retain(|event| match event {
+            EntityEvent::Relay(stanza) if stanza.is_request() => {
+                repeated.insert((stanza.from().cloned(), stanza.id().map(str::to_owned), stanza.to_bytes()))
+            }
+            _ => true,
+        });
+        // The response to a client's request that is not handled again depends on no lost write.
+        let is_final = |effect: &mut OutgoingEffect| match effect {
+            OutgoingEffect::Event(EntityKey::User(_), EntityEvent::Relay(stanza)) => {
+                let is_answered = |(from, id, _): &(Option<Jid>, Option<String>, _)| {
+                    (from.as_ref(), id.as_deref()) == (stanza.to(), stanza.id())
+                };
+                stanza.kind() == StanzaKind::Iq && !stanza.is_request() && !repeated.iter().any(is_answered)
+            }
+            _ => false,
+        };
+        out.extend(effects.outgoing.extract_if(.., is_final).map(ShellOutput::Send));
         lost.apply_effects(effects, out);
         lost.notify_sessions(|| ToSession::Reattach, out);
         self.loading = Some(events);

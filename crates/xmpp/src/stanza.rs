@@ -168,6 +168,12 @@ impl Stanza {
         }
     }
 
+    /// True for an iq of the type `get` or `set`.
+    #[must_use]
+    pub fn is_request(&self) -> bool {
+        self.kind() == StanzaKind::Iq && matches!(self.iq_type(), IqType::Get | IqType::Set)
+    }
+
     /// True if the stanza's type is `error`.
     #[must_use]
     pub const fn is_error(&self) -> bool {

@@ -222,7 +222,7 @@ impl Entity for User {
         if matches!(event, EntityEvent::MemberLost { .. }) {
             self.recheck_remote_rooms(now, None, effects);
         }
-        if let Some(event) = self.defer_during_reattach(now, event, effects) {
+        if let Some(event) = self.park_during_reattach(now, event, effects) {
             self.notify_lost_resources(now, effects);
             self.dispatch_event(now, event, effects);
         }
@@ -244,7 +244,7 @@ impl Entity for User {
         }
         self.pending_iqs.fail_all(effects);
         self.reject_parked(effects);
-        for event in self.reattach.into_iter().flat_map(|reattach| reattach.deferred) {
+        for event in self.reattach.into_iter().flat_map(|reattach| reattach.parked) {
             if let EntityEvent::Command(request_id, _) = event {
                 effects.reply(request_id, engine::CommandReply::Failed);
             }

@@ -4,11 +4,9 @@
 use super::timer::UserTimer;
 use super::{Resource, User};
 use stentor_engine::{Effects, EntityEvent, FromSession, Now};
-use stentor_entity_core::state::{ParkedClient, ROOM_HOLD_MAX};
+use stentor_entity_core::state::ParkedClient;
+use stentor_entity_core::timeouts::PRIVATE_MESSAGE;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
-
-/// Milliseconds by which the timer of a hold is late, so that it never fires before the deadline.
-const TIMER_MARGIN: u64 = 10;
 
 impl Resource {
     /// `None` if it has no session.
@@ -78,14 +76,14 @@ impl User {
         let overdue = self.parked.release_overdue(now, &self.hosts);
         if !overdue.is_empty() {
             effects.limit_reached(format!(
-                "A room's stanzas wait at most {ROOM_HOLD_MAX} ms for a script to decide a private message, and have overtaken one."
+                "A room's stanzas wait at most {PRIVATE_MESSAGE} ms for a script to decide a private message, and have overtaken one."
             ));
         }
         for stanza in overdue {
             self.receive(now, stanza, false, effects);
         }
         if self.parked.update_room_hold(now) {
-            UserTimer::RoomHold.set(ROOM_HOLD_MAX + TIMER_MARGIN, effects);
+            UserTimer::RoomHold.set(PRIVATE_MESSAGE, effects);
         }
     }
 

@@ -5,17 +5,17 @@
 //! - [`DirectoryIndex`] keeps the list of public entries and the counts. It builds them for a store that has none.
 //! - [`RequestQueue`] holds requests until the reports before them are applied, and the store has responded.
 //! - [`DirectoryPager`] reads one page.
-//! - [`HeldResponses`] lets a room or node confirm a change only when its service has the report.
+//! - [`ParkedResponses`] lets a room or node confirm a change only when its service has the report.
 
-mod held_responses;
 mod index;
 mod pager;
+mod parked_responses;
 mod reports;
 mod requests;
 
-pub use held_responses::HeldResponses;
 pub use index::{BUILD_TIMER, DirectoryEntry, DirectoryIndex};
 pub use pager::{DirectoryPager, PageSource};
+pub use parked_responses::{ParkedResponses, REPORTS_TIMER};
 pub use reports::ReportQueue;
 pub use requests::{DirectoryQuery, QUEUED_MAX, RequestQueue};
 

@@ -3,13 +3,14 @@
 //!
 //! A local room is not one sender. Its stanzas pass a parked private message or invitation, until one is from that
 //! message's author. That one is held, and so are the room's later stanzas, because the room's order must be kept too. So
-//! that a slow listener cannot silence the room, the hold ends after [`ROOM_HOLD_MAX`].
+//! that a slow listener cannot silence the room, the hold ends after [`timeouts::PRIVATE_MESSAGE`].
 
 use super::FilterVerdict;
-use crate::Hosts;
+use super::wait_queue::{ParkedRequest, refuse};
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
+use crate::{Hosts, timeouts};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
@@ -20,8 +21,6 @@ use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, Stanz
 const EXTRA_FOLLOWERS_MAX: usize = 1_024;
 /// Bytes of waiting stanzas, of all senders together. Further ones are declined, and a sender that keeps them retries.
 const FOLLOWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Milliseconds for which the stanzas of local rooms are held behind private messages.
-pub const ROOM_HOLD_MAX: u64 = 3_000;
 
 /// A client of the account whose stanzas wait.
 #[derive(Clone, Copy, Debug)]
@@ -61,15 +60,6 @@ impl ConstEmpty for ParkedStanzas {
     const EMPTY: &'static Self = &Self { queues: Vec::new(), room_hold_until: None };
 }
 
-fn stanza_of(event: &EntityEvent) -> Option<&Stanza> {
-    match event {
-        EntityEvent::Relay(stanza) => Some(stanza),
-        EntityEvent::Forward(forward) => Some(&forward.stanza),
-        EntityEvent::Command(_, EntityCommand::Deliver(delivery)) => Some(&delivery.stanza),
-        _ => None,
-    }
-}
-
 /// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
 /// whoever has sent it. If it were declined, the whole stream would pause until its retransmission.
 fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
@@ -97,14 +87,6 @@ fn has_same_author(earlier: &Stanza, later: &Stanza) -> bool {
     author_of(later).is_some_and(|author| author_of(earlier) == Some(author))
 }
 
-/// Declines a stanza as a full mailbox does. Accounts and rooms resend presence after that error.
-fn reject(event: EntityEvent, hosts: &Hosts, effects: &mut Effects) {
-    match event {
-        EntityEvent::Relay(stanza) => hosts.reject(&stanza, StanzaCondition::ResourceConstraint, effects),
-        event => hosts.reject_unavailable(event, effects),
-    }
-}
-
 impl ParkedQueue {
     /// True for a reliable message that is not newer than the last one of its sender in this queue. Its sender keeps
     /// retransmitting it until it is confirmed, so the copy is not needed.
@@ -122,7 +104,7 @@ impl ParkedQueue {
         let is_by_author = |earlier: &Stanza| has_same_author(earlier, stanza);
         self.client.is_none()
             && stanza.from().is_some_and(|from| from.bare() == self.from.bare())
-            && (self.holds_room || self.events.iter().filter_map(stanza_of).any(is_by_author))
+            && (self.holds_room || self.events.iter().filter_map(EntityEvent::stanza).any(is_by_author))
     }
 
     fn is_full(&self, hosts: &Hosts) -> bool {
@@ -130,7 +112,7 @@ impl ParkedQueue {
     }
 
     fn push(&mut self, event: EntityEvent) {
-        self.bytes += stanza_of(&event).map_or(0, Stanza::size);
+        self.bytes += event.stanza().map_or(0, Stanza::size);
         self.events.push_back(event);
     }
 
@@ -160,8 +142,9 @@ impl ParkedQueue {
                 _ => false,
             },
             (Some(_), _) => false,
+            (None, EntityEvent::Command(_, EntityCommand::Request(_))) => false,
             (None, _) => {
-                stanza_of(event).and_then(Stanza::from).is_some_and(|from| from.bare() == self.from.bare())
+                event.stanza().and_then(Stanza::from).is_some_and(|from| from.bare() == self.from.bare())
                     || self.events.iter().any(|earlier| is_next_in_stream(event, earlier))
             }
         }
@@ -243,7 +226,11 @@ impl ParkedStanzas {
             return None;
         }
         if queue.client.is_none() && (queue.is_full(hosts) || bytes > FOLLOWERS_BYTES_MAX) {
-            reject(event, hosts, effects);
+            effects.limit_reached(format!(
+                "Stanzas that wait behind one that a script decides have reached their limit of {FOLLOWERS_BYTES_MAX} \
+                 bytes, or that of their number."
+            ));
+            refuse(event, StanzaCondition::ResourceConstraint.into(), hosts, effects);
         } else {
             queue.push(event);
         }
@@ -256,7 +243,7 @@ impl ParkedStanzas {
         if !is_from_local_room(&event, hosts) {
             return Some(event);
         }
-        let stanza = stanza_of(&event);
+        let stanza = event.stanza();
         let queue = self.queues.iter_mut().find(|queue| stanza.is_some_and(|stanza| queue.must_hold(stanza)));
         let Some(queue) = queue else { return Some(event) };
         queue.holds_room = true;
@@ -269,7 +256,7 @@ impl ParkedStanzas {
         let is_holding = self.queues.iter().any(|queue| queue.holds_room);
         let is_new = is_holding && self.room_hold_until.is_none();
         if is_new {
-            self.room_hold_until = Some(now.monotonic + ROOM_HOLD_MAX);
+            self.room_hold_until = Some(now.monotonic + timeouts::PRIVATE_MESSAGE);
         } else if !is_holding {
             self.room_hold_until = None;
         }
@@ -300,7 +287,7 @@ impl ParkedStanzas {
     pub fn reject(&mut self, hosts: &Hosts, effects: &mut Effects) {
         let queues = self.queues.extract_if(.., |queue| queue.client.is_none());
         for event in queues.flat_map(|queue| queue.events) {
-            reject(event, hosts, effects);
+            refuse(event, StanzaCondition::ResourceConstraint.into(), hosts, effects);
         }
     }
 }

@@ -75,11 +75,11 @@ impl ServiceNode {
     /// Asks how an owner's roster lists these people.
     pub(super) fn request_relations(&mut self, now: Now, users: &BTreeSet<BareJid>, effects: &mut Effects) {
         let Some(owner) = self.roster_owner() else { return };
-        self.recheck.begin(now, users, effects);
         for users in users.iter().collect::<Vec<_>>().chunks(USERS_PER_REQUEST_MAX) {
             let users = users.iter().map(|&who| WatchedContact { jid: who.clone() }).collect();
             let request = WatchRosterRelations { is_over: false, people: users };
             self.send_to_account(now, &owner, request, effects);
+            self.recheck.question = Some(self.delivery.tail());
         }
     }
 
@@ -129,7 +129,6 @@ impl ServiceNode {
         let Some(report) = RosterRelations::from_stanza(stanza) else { return };
         for nodes::RosterRelationInfo { jid, is_contact, groups } in report.all {
             let Some(who) = jid else { continue };
-            self.recheck.on_reported(&who);
             if self.node.affiliation(who.as_str()).is_some() {
                 continue;
             }

@@ -83,7 +83,7 @@ impl ServiceNode {
                 to.clear();
             }
         }
-        for response in self.held_responses.iter_mut() {
+        for response in self.parked_responses.iter_mut() {
             if let NodeResponse::LastItem { to, .. } = response {
                 to.clear();
             }

@@ -13,7 +13,7 @@ use stentor_entity_core::node_model::{
     NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError, address, event,
 };
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::nodes::RelaySubscriberUpdates;
+use stentor_entity_core::protocol::nodes::{RelaySubscriberUpdates, WatchRosterRelations};
 use stentor_entity_core::stanza::xep_0004_forms::SubmittedForm;
 use stentor_entity_core::state::stored::{self, ROWS_MAX};
 use stentor_entity_core::transfer::{IMPORT_RECORD, ImportState, Importer};
@@ -100,6 +100,9 @@ impl ServiceNode {
             {
                 self.subscribers.track_leaving(relay, &updates);
             }
+            if WatchRosterRelations::from_stanza(&stanza).is_some_and(|question| !question.is_over) {
+                self.recheck.question = Some(row.id);
+            }
             self.recovered_reports.add(row.id, &stanza);
             let message = OutgoingMessage::internal(stanza);
             self.delivery.recover_sent(row.id, at, message, &self.hosts);
@@ -161,7 +164,7 @@ impl ServiceNode {
         users.sort();
         users.dedup();
         self.subscribers.clear(effects);
-        self.recheck.cancel();
+        self.recheck.question = None;
         effects.delete(NODE, CREATION_RECORD);
         effects.delete(NODE, "node");
         self.creation = None;

@@ -50,10 +50,10 @@ use responses::NodeResponse;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
-    ForwardedStanza, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery, StoreWrite,
+    ForwardedStanza, InjectedBugs, Now, QueryResult, RequestId, RetireReason, StoreQuery, StoreWrite,
 };
 use stentor_entity_core::delivery::{RETRY_TIMER, ReliableDelivery};
-use stentor_entity_core::directory::HeldResponses;
+use stentor_entity_core::directory::ParkedResponses;
 use stentor_entity_core::node_model::records::NodeCreationRecord;
 use stentor_entity_core::node_model::{NodeAffiliation, NodeRecord, address, shards};
 use stentor_entity_core::protocol::nodes::{self, NodeUserRemoval, WakeNode};
@@ -62,6 +62,7 @@ use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::state::PendingQueries;
 use stentor_entity_core::transfer::handle_request;
 use stentor_entity_core::{Hosts, erasure};
+use stentor_transfer::ImportBatch;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 use subscribers::SubscriptionTable;
 
@@ -81,10 +82,8 @@ mod timer {
     pub(super) const EXPIRE: u64 = 2;
     /// Sends further durable notifications of a large node.
     pub(super) const PACE: u64 = 3;
-    /// Sends the responses whose reports have timed out.
-    pub(super) const REPORTS: u64 = 4;
-    /// Ends the wait for an owner's account to check the subscribers.
-    pub(super) const RECHECK: u64 = 5;
+    /// Refuses parked requests whose deadline has passed.
+    pub(super) const PARKED: u64 = 4;
 }
 
 /// The entity of one PubSub node.
@@ -113,7 +112,7 @@ pub struct ServiceNode {
     recheck: SubscriberRecheck,
     last_items: WaitingLastItems,
     recovered_reports: RecoveredReports,
-    held_responses: HeldResponses<NodeResponse>,
+    parked_responses: ParkedResponses<NodeResponse>,
     /// The number of notifications since it was loaded.
     event_count: u64,
     expiry: NodeExpiry,
@@ -146,7 +145,7 @@ impl Entity for ServiceNode {
             recheck: SubscriberRecheck::default(),
             last_items: WaitingLastItems::default(),
             recovered_reports: RecoveredReports::default(),
-            held_responses: HeldResponses::default(),
+            parked_responses: ParkedResponses::default(),
             event_count: 0,
             expiry: NodeExpiry::default(),
             has_shards: true,
@@ -194,21 +193,19 @@ impl Entity for ServiceNode {
             EntityEvent::Command(request_id, EntityCommand::Flush) => {
                 effects.reply(request_id, CommandReply::Done)
             }
+            EntityEvent::Timer(timer::PARKED) => {
+                self.relations.requests.refuse_expired(&self.hosts, effects);
+                self.recheck.requests.refuse_expired(&self.hosts, effects);
+            }
+            EntityEvent::Command(request_id, EntityCommand::Request(request))
+                if ImportBatch::is_in(&request) =>
+            {
+                self.handle_direct_request(now, request_id, request, effects);
+                // An import is no use of the node.
+                return self.sync_relays(now, effects);
+            }
             EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
-                let reply = match DirectRequest::decode(request.payload().as_ref()) {
-                    Some(DirectRequest::EraseEntity(_)) => self.erase(now, &request, effects),
-                    Some(DirectRequest::StanzaSubmission(submission)) => {
-                        self.handle_submission(now, &request, submission, effects)
-                    }
-                    Some(DirectRequest::ImportBatch(batch)) => {
-                        let reply = handle_request(self, now, &request, &batch, effects);
-                        self.sync_relays(now, effects);
-                        effects.reply(request_id, reply);
-                        return;
-                    }
-                    _ => CommandReply::NotFound,
-                };
-                effects.reply(request_id, reply);
+                self.handle_direct_request(now, request_id, request, effects)
             }
             EntityEvent::Command(request_id, _) => effects.reply(request_id, CommandReply::NotFound),
             _ => {}
@@ -224,15 +221,21 @@ impl Entity for ServiceNode {
         self.subscribers.resolve_keys(hosts);
     }
 
-    fn hand_over(mut self, _effects: &mut Effects) -> Vec<EntityEvent> {
-        let queries = self.queries.into_all().flat_map(NodeQuery::into_requests);
-        let requests = queries.chain(self.relations.drain()).chain(self.recheck.take_requests());
-        requests.map(EntityEvent::Relay).collect()
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
+        for response in self.parked_responses.take_all() {
+            if let NodeResponse::Iq(response) = response {
+                self.hosts.send(response, effects);
+            }
+        }
+        let reading = self.queries.into_all().flat_map(NodeQuery::into_requests).map(EntityEvent::Relay);
+        reading.chain(self.relations.requests.hand_over()).chain(self.recheck.requests.hand_over()).collect()
     }
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
         self.delivery.flush_bounces(effects);
         self.flush_responses(now, effects);
+        self.relations.requests.refuse_all(&self.hosts, effects);
+        self.recheck.requests.refuse_all(&self.hosts, effects);
         self.settle(now, effects);
     }
 
@@ -240,8 +243,8 @@ impl Entity for ServiceNode {
         self.delivery.is_idle()
             && self.delivery.settled_count() == 0
             && self.queries.is_empty()
-            && self.relations.is_empty()
-            && !self.recheck.has_requests()
+            && self.relations.requests.is_empty()
+            && self.recheck.requests.is_empty()
     }
 
     fn is_vacant(&self) -> bool {
@@ -332,6 +335,29 @@ impl ServiceNode {
             let users = nodes::NodeUserUpdates { all: vec![self.user_relations(who)] };
             self.send_to_service(now, requesting_shard, users.to_element(), effects);
         }
+    }
+
+    /// Handles a request of the operator or of a backend.
+    fn handle_direct_request(
+        &mut self,
+        now: Now,
+        request_id: RequestId,
+        request: Stanza,
+        effects: &mut Effects,
+    ) {
+        let reply = match DirectRequest::decode(request.payload().as_ref()) {
+            Some(DirectRequest::EraseEntity(_)) => self.erase(now, &request, effects),
+            Some(DirectRequest::StanzaSubmission(_)) if self.is_rechecking() => {
+                let command = EntityEvent::Command(request_id, EntityCommand::Request(request));
+                return self.park_for_recheck(command, effects);
+            }
+            Some(DirectRequest::StanzaSubmission(submission)) => {
+                self.handle_submission(now, &request, submission, effects)
+            }
+            Some(DirectRequest::ImportBatch(batch)) => handle_request(self, now, &request, &batch, effects),
+            _ => CommandReply::NotFound,
+        };
+        effects.reply(request_id, reply);
     }
 
     /// Handles a request of [`erasure`]. The node ends when its notifications have arrived.

@@ -276,7 +276,7 @@ impl ServiceNode {
     /// Sends a report that changes a list of the service. Responses wait until it is confirmed.
     fn report_change(&mut self, now: Now, shard: Option<u16>, content: Element, effects: &mut Effects) {
         self.send_to_service(now, shard, content, effects);
-        self.held_responses.await_report(now, self.delivery.tail(), &self.hosts);
+        self.parked_responses.await_report(self.delivery.tail(), &self.hosts, effects);
     }
 
     /// The shard of the service to which the node reports this person.

@@ -1,85 +1,63 @@
-//! Holds requests while an owner's account is asked which subscribers [may still read](super::access). Otherwise a
+//! Parks requests while an owner's account is asked which subscribers [may still read](super::access). Otherwise a
 //! publication that follows a restriction would reach the subscribers that the restriction excludes.
+//!
+//! The account sends its report before it confirms the question. So the check is finished with that confirmation.
 
 use super::{ServiceNode, timer};
-use std::collections::BTreeSet;
-use stentor_engine::{Effects, Now};
-use stentor_entity_core::node_model::PubSubError;
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_engine::{Effects, EntityCommand, EntityEvent, LogId, Now};
+use stentor_entity_core::state::{WaitLimits, WaitQueue};
+use stentor_entity_core::timeouts;
 
-/// Milliseconds after which requests no longer wait for the account. It allows for one retransmission, and is shorter
-/// than the time for which a sender's account waits for a response.
-const RECHECK_TIMEOUT: u64 = 8_000;
-/// Requests that can wait. Further ones get an error.
-const HELD_MAX: usize = 4_096;
+const LIMITS: WaitLimits = WaitLimits {
+    what: "requests that wait for the check of a node's subscribers",
+    count_max: 4_096,
+    bytes_max: 16 * 1024 * 1024,
+    timeout: timeouts::PARKED_REQUEST,
+    timer: timer::PARKED,
+};
 
-/// The subscribers whose access is being checked, and the requests that wait for the result.
-#[derive(Debug, Default)]
+/// The check of the subscribers, and the requests that wait for its result.
+#[derive(Debug)]
 pub(super) struct SubscriberRecheck {
-    unchecked: BTreeSet<BareJid>,
-    /// When the check times out, on the monotonic clock.
-    deadline: u64,
-    held: Vec<Stanza>,
+    /// The log entry of the last question to an owner's account.
+    pub question: Option<LogId>,
+    pub requests: WaitQueue<EntityEvent>,
 }
 
-impl SubscriberRecheck {
-    /// Makes requests wait until the account has reported these people.
-    pub(super) fn begin(&mut self, now: Now, users: &BTreeSet<BareJid>, effects: &mut Effects) {
-        if !self.is_pending() && !users.is_empty() {
-            self.deadline = now.monotonic + RECHECK_TIMEOUT;
-            effects.set_timer(RECHECK_TIMEOUT, timer::RECHECK);
-        }
-        self.unchecked.extend(users.iter().cloned());
-    }
-
-    /// Records that the account has reported this person.
-    pub(super) fn on_reported(&mut self, who: &BareJid) {
-        self.unchecked.remove(who);
-    }
-
-    /// Stops waiting for the account.
-    pub(super) fn cancel(&mut self) {
-        self.unchecked.clear();
-    }
-
-    /// True while requests have to wait.
-    pub(super) fn is_pending(&self) -> bool {
-        !self.unchecked.is_empty()
-    }
-
-    /// True if a request waits.
-    pub(super) fn has_requests(&self) -> bool {
-        !self.held.is_empty()
-    }
-
-    /// Removes and returns the requests that wait.
-    pub(super) fn take_requests(&mut self) -> Vec<Stanza> {
-        std::mem::take(&mut self.held)
+impl Default for SubscriberRecheck {
+    fn default() -> Self {
+        Self { question: None, requests: WaitQueue::new(&LIMITS) }
     }
 }
 
 impl ServiceNode {
-    /// Lets a request wait until the subscribers are checked.
-    pub(super) fn hold_for_recheck(&mut self, request: &Stanza, effects: &mut Effects) {
-        if self.recheck.held.len() < HELD_MAX {
-            self.recheck.held.push(request.clone());
-        } else {
-            self.hosts.reject(request, PubSubError::Busy(HELD_MAX), effects);
-        }
+    /// True while requests have to wait.
+    pub(super) fn is_rechecking(&self) -> bool {
+        self.recheck.question.is_some_and(|id| self.delivery.is_unconfirmed(id))
     }
 
-    /// Handles the requests that have waited, if the check is finished or has timed out.
+    /// Lets a request wait until the subscribers are checked.
+    pub(super) fn park_for_recheck(&mut self, request: EntityEvent, effects: &mut Effects) {
+        self.recheck.requests.park_or_refuse(request, &self.hosts, effects);
+    }
+
+    /// Handles the requests that have waited, if the check is finished.
     pub(super) fn resume_after_recheck(&mut self, now: Now, effects: &mut Effects) {
-        if self.recheck.is_pending() {
-            if now.monotonic < self.recheck.deadline {
-                return;
-            }
-            self.recheck.cancel();
-        }
-        for request in self.recheck.take_requests() {
+        while !self.is_rechecking()
+            && let Some(request) = self.recheck.requests.pop_if(|_| true)
+        {
             // Relays must learn of ended subscriptions before the next publication.
             self.sync_relays(now, effects);
-            self.handle_iq(now, &request, effects);
+            match request {
+                EntityEvent::Relay(request) => {
+                    effects.resume(&request);
+                    self.handle_iq(now, &request, effects);
+                }
+                EntityEvent::Command(request_id, EntityCommand::Request(request)) => {
+                    self.handle_direct_request(now, request_id, request, effects);
+                }
+                _ => {}
+            }
         }
     }
 }

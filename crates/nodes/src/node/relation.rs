@@ -1,17 +1,23 @@
 //! The access models `presence` and `roster` (XEP-0060 4.5). The node asks the account of an owner how its roster
 //! lists the person who wants to read or subscribe. The request continues with the response.
 
-use super::ServiceNode;
 use super::requests::NodeRequest;
-use std::collections::VecDeque;
-use stentor_engine::{Effects, Now};
+use super::{ServiceNode, timer};
+use stentor_engine::{Effects, EntityEvent, Now};
 use stentor_entity_core::node_model::{AccessModel, OwnerRelation, PubSubError};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{self, GetRosterRelation};
+use stentor_entity_core::state::{ParkedRequest, WaitLimits, WaitQueue};
+use stentor_entity_core::timeouts;
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError};
 
-/// Requests that wait for an owner's account. When there are more, the oldest ends, and its sender gets an error.
-const PENDING_MAX: usize = 1_000;
+const LIMITS: WaitLimits = WaitLimits {
+    what: "requests that wait for the roster of a node's owner",
+    count_max: 1_000,
+    bytes_max: 16 * 1024 * 1024,
+    timeout: timeouts::PARKED_REQUEST,
+    timer: timer::PARKED,
+};
 /// The prefix of the ids of requests to an owner's account.
 const ID_PREFIX: &str = "relation-";
 
@@ -24,27 +30,43 @@ pub(super) struct RequesterRelation {
 }
 
 /// Requests that wait for the response of an owner's account.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct PendingRelationRequests {
     last: u64,
-    /// Each request with the number of the response that it waits for.
-    waiting: VecDeque<(u64, Stanza)>,
+    pub requests: WaitQueue<RelationRequest>,
+}
+
+/// A request, with the number of the response that it waits for.
+#[derive(Debug)]
+pub(super) struct RelationRequest {
+    number: u64,
+    stanza: Stanza,
+}
+
+impl ParkedRequest for RelationRequest {
+    fn stanza(&self) -> Option<&Stanza> {
+        Some(&self.stanza)
+    }
+
+    fn into_event(self) -> EntityEvent {
+        EntityEvent::Relay(self.stanza)
+    }
+}
+
+impl Default for PendingRelationRequests {
+    fn default() -> Self {
+        Self { last: 0, requests: WaitQueue::new(&LIMITS) }
+    }
 }
 
 impl PendingRelationRequests {
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
     /// The number of the response for which an earlier request of the same sender waits. A later request must not
     /// overtake that one (RFC 6120 10.1).
     pub(super) fn awaited_by(&self, request: &Stanza) -> Option<u64> {
-        self.waiting.iter().find(|(_, earlier)| earlier.from() == request.from()).map(|(number, _)| *number)
-    }
-
-    /// Removes and returns all requests that wait.
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = Stanza> + use<> {
-        std::mem::take(&mut self.waiting).into_iter().map(|(_, stanza)| stanza)
+        self.requests
+            .iter()
+            .find(|earlier| earlier.stanza.from() == request.from())
+            .map(|earlier| earlier.number)
     }
 }
 
@@ -97,12 +119,8 @@ impl ServiceNode {
 
     /// Lets a request wait for the response with this number.
     pub(super) fn await_relation(&mut self, number: u64, request: &Stanza, effects: &mut Effects) {
-        self.relations.waiting.push_back((number, request.clone()));
-        if self.relations.waiting.len() > PENDING_MAX
-            && let Some((_, oldest)) = self.relations.waiting.pop_front()
-        {
-            self.hosts.reject(&oldest, PubSubError::Busy(PENDING_MAX), effects);
-        }
+        let request = RelationRequest { number, stanza: request.clone() };
+        self.relations.requests.park_or_refuse(request, &self.hosts, effects);
     }
 
     /// Continues the request with the response of an owner's account. An error means that the person is not on the
@@ -113,11 +131,9 @@ impl ServiceNode {
             nodes::RosterRelationInfo::from_stanza(stanza).map(|info| (info.is_contact, info.groups));
         let (is_contact, groups) = relation.unwrap_or_default();
         let relation = RequesterRelation { is_contact, groups };
-        while let Some(index) =
-            self.relations.waiting.iter().position(|(waiting, _)| Some(*waiting) == number)
-            && let Some((_, request)) = self.relations.waiting.remove(index)
-        {
-            self.respond(now, &request, Some(&relation), effects);
+        for request in self.relations.requests.take_if(|request| Some(request.number) == number) {
+            effects.resume(&request.stanza);
+            self.respond(now, &request.stanza, Some(&relation), effects);
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::ServiceNode;
 use super::relation::RequesterRelation;
 use crate::service::names_node;
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, EntityEvent, Now};
 use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, NodeHost, PubSubError, action_element};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult, reply_to};
 use stentor_entity_core::stanza::xep_0004_forms::SubmittedForm;
@@ -38,13 +38,12 @@ impl ServiceNode {
             IqType::Result | IqType::Error => self.on_relation_response(now, stanza, effects),
             IqType::Get | IqType::Set => match self.relations.awaited_by(stanza) {
                 Some(number) => self.await_relation(number, stanza, effects),
-                None if self.recheck.is_pending() => self.hold_for_recheck(stanza, effects),
                 None => self.respond(now, stanza, None, effects),
             },
         }
     }
 
-    /// Responds to a request.
+    /// Responds to a request, or parks it while the subscribers are checked.
     pub(super) fn respond(
         &mut self,
         now: Now,
@@ -52,6 +51,9 @@ impl ServiceNode {
         relation: Option<&RequesterRelation>,
         effects: &mut Effects,
     ) {
+        if self.is_rechecking() {
+            return self.park_for_recheck(EntityEvent::Relay(stanza.clone()), effects);
+        }
         let result = match (stanza.payload(), stanza.from()) {
             (Some(payload), Some(from)) => {
                 let request =

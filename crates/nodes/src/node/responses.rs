@@ -1,7 +1,7 @@
 //! Sends the node's responses, after its service has confirmed the
-//! [reports](stentor_entity_core::directory::HeldResponses) before them.
+//! [reports](stentor_entity_core::directory::ParkedResponses) before them.
 
-use super::{ServiceNode, timer};
+use super::ServiceNode;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::node_model::action_element;
@@ -34,7 +34,7 @@ impl NodeResponse {
 impl ServiceNode {
     /// Sends the response to a request. A publication changes no list, so it does not wait while others subscribe.
     pub(super) fn send_reply(&mut self, now: Now, request: &Stanza, reply: Stanza, effects: &mut Effects) {
-        if self.held_responses.last_report().is_some() && !is_publication(request) {
+        if !self.parked_responses.is_empty() && !is_publication(request) {
             self.send_after_reports(now, NodeResponse::Iq(reply), effects);
         } else {
             self.hosts.send(reply, effects);
@@ -43,25 +43,22 @@ impl ServiceNode {
 
     /// Sends a response as soon as no earlier report is unconfirmed.
     pub(super) fn send_after_reports(&mut self, now: Now, response: NodeResponse, effects: &mut Effects) {
-        match self.held_responses.last_report() {
-            Some(report) => {
-                let bytes = response.size();
-                self.held_responses.hold(report, response, bytes);
-            }
-            None => self.send_now(now, response, effects),
+        let bytes = response.size();
+        for response in self.parked_responses.park(response, bytes, effects) {
+            self.send_now(now, response, effects);
         }
     }
 
     /// Sends the responses whose reports were confirmed, or have timed out.
     pub(super) fn release_responses(&mut self, now: Now, effects: &mut Effects) {
-        for response in self.held_responses.take_ready(now, &self.delivery, timer::REPORTS, effects) {
+        for response in self.parked_responses.take_ready(&self.delivery, effects) {
             self.send_now(now, response, effects);
         }
     }
 
-    /// Sends all responses, because a retiring node gets no confirmations.
+    /// Sends all responses, because the node ends.
     pub(super) fn flush_responses(&mut self, now: Now, effects: &mut Effects) {
-        for response in self.held_responses.take_all() {
+        for response in self.parked_responses.take_all() {
             self.send_now(now, response, effects);
         }
     }

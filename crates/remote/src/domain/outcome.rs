@@ -71,7 +71,7 @@ impl RemoteDomain {
     }
 
     /// True if some senders still have to be asked to retry.
-    pub(super) fn has_deferred_senders(&self) -> bool {
+    pub(super) fn has_parked_senders(&self) -> bool {
         !self.forwards.deferred_senders.is_empty()
     }
 

@@ -224,8 +224,7 @@ impl RemoteDomain {
         self.links.retain(|_, link| !link.is_idle());
         let takes_more =
             |link: &RemoteLink| matches!(link.state, RemoteLinkState::Open(_)) && !link.is_full();
-        if self.has_deferred_senders() && self.links.values().any(takes_more) && self.request_retries(effects)
-        {
+        if self.has_parked_senders() && self.links.values().any(takes_more) && self.request_retries(effects) {
             next = Some(POLL_INTERVAL_RANGE.0);
         }
         if self.notify_watchers(is_timer, effects) {

@@ -46,7 +46,6 @@ use occupants::{
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
 use rights::{AffiliationTable, VoiceTable};
-use std::collections::VecDeque;
 use std::sync::Arc;
 use stentor_engine::{
     Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome, ForwardedStanza,
@@ -56,10 +55,11 @@ use stentor_entity_core::Hosts;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::archive::{ArchiveExpiry, ArchiveIdCipher, ArchiveQuery};
 use stentor_entity_core::delivery::ReliableDelivery;
-use stentor_entity_core::directory::HeldResponses;
+use stentor_entity_core::directory::ParkedResponses;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::ClearRoomHistory;
 use stentor_entity_core::room_model::RoomConfig;
+use stentor_entity_core::state::WaitQueue;
 use stentor_entity_core::state::lazy_box::LazyBox;
 use stentor_entity_core::state::{ListenerStates, ParkedStanzas, PendingQueries};
 use stentor_xmpp::{BareJid, Stanza, StanzaKind};
@@ -119,9 +119,9 @@ pub struct Room {
     unreported: UnreportedEntries,
     queries: PendingQueries<RoomQuery>,
     /// Requests to the archive that wait for their turn.
-    archive_requests: VecDeque<Stanza>,
+    archive_requests: WaitQueue<Stanza>,
     delivery: ReliableDelivery,
-    held_responses: HeldResponses<Stanza>,
+    parked_responses: ParkedResponses<Stanza>,
     relayed_messages: RelayedMessages,
     remote_relays: RemoteRelays,
     relayed_iqs: LazyBox<RelayedIqs>,
@@ -171,9 +171,9 @@ impl Entity for Room {
             ids: ArchiveIdCipher::default(),
             unreported: UnreportedEntries::default(),
             queries: PendingQueries::default(),
-            archive_requests: VecDeque::new(),
+            archive_requests: WaitQueue::new(&messages::ARCHIVE_QUEUE_LIMITS),
             delivery: ReliableDelivery::new(key, hosts.injected_bugs),
-            held_responses: HeldResponses::default(),
+            parked_responses: ParkedResponses::default(),
             relayed_messages: RelayedMessages::default(),
             remote_relays: RemoteRelays::default(),
             relayed_iqs: LazyBox::default(),
@@ -220,9 +220,7 @@ impl Entity for Room {
         self.emit_fact(now, RoomFact::PresenceChanged(&changed), effects);
         self.record_changes(now, changed, effects);
         self.emit_fact(now, RoomFact::EventHandled, effects);
-        if self.held_responses.last_report().is_some() {
-            self.release_responses(now, effects);
-        }
+        self.release_responses(effects);
         self.report_settled(effects);
         self.delivery.record_skew(effects);
     }
@@ -240,13 +238,19 @@ impl Entity for Room {
 
     fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
         self.reject_parked(effects);
-        let deferred = self.probes.take_deferred().into_iter().map(EntityEvent::Relay);
-        deferred.chain(self.occupant_lists.take_requests()).collect()
+        self.flush_responses(effects);
+        let reading = self.queries.into_all().filter_map(|query| match query {
+            RoomQuery::Archive(query) => Some(EntityEvent::Relay(query.0)),
+            _ => None,
+        });
+        let joins = self.probes.joins.hand_over().chain(self.occupant_lists.take_requests());
+        joins.chain(reading).chain(self.archive_requests.hand_over()).collect()
     }
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
         // Clients that wait to enter do so here, so that they are stored for the next owner of the slot.
-        self.admit_deferred(now, effects);
+        self.admit_parked(now, effects);
+        self.probes.joins.refuse_all(&self.hosts, effects);
         self.reject_parked(effects);
         self.flush_lists(now, effects);
         let changed = self.occupants.take_changed();

@@ -3,7 +3,6 @@
 
 use super::messages::{FASTEN_NS, LEGACY_MODERATE_NS};
 use super::occupants::is_response;
-use super::timer::RoomTimer;
 use super::{Room, occupants};
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::stanza::response::{self, IqResponse, IqResult};
@@ -78,28 +77,28 @@ impl Room {
     /// Handles a request. If it changes the room's listing, its response waits until the service has confirmed that. A
     /// ping waits for any report, because accounts use it to find out that presence was handled.
     fn respond_after_reports(&mut self, now: Now, request: &Stanza, effects: &mut Effects) {
-        let earlier_report = self.held_responses.last_report();
+        let parked_before = self.parked_responses.len();
         let Some(reply) = self.reply_to(now, request, effects) else { return };
         let is_ping = || request.to().is_some_and(Jid::is_bare) && request.has_child("ping", ns::PING);
-        match self.held_responses.last_report() {
-            Some(report) if Some(report) != earlier_report || is_ping() => {
-                let bytes = reply.size();
-                self.held_responses.hold(report, reply, bytes);
-            }
-            _ => self.hosts.send(reply, effects),
+        if self.parked_responses.len() == parked_before && !is_ping() {
+            return self.hosts.send(reply, effects);
         }
-    }
-
-    /// Sends the responses whose reports were confirmed, or have timed out.
-    pub(super) fn release_responses(&mut self, now: Now, effects: &mut Effects) {
-        for reply in self.held_responses.take_ready(now, &self.delivery, RoomTimer::Reports as u64, effects) {
+        let bytes = reply.size();
+        for reply in self.parked_responses.park(reply, bytes, effects) {
             self.hosts.send(reply, effects);
         }
     }
 
-    /// Sends all responses, because a retiring room gets no confirmations.
+    /// Sends the responses whose reports were confirmed, or have timed out.
+    pub(super) fn release_responses(&mut self, effects: &mut Effects) {
+        for reply in self.parked_responses.take_ready(&self.delivery, effects) {
+            self.hosts.send(reply, effects);
+        }
+    }
+
+    /// Sends all responses, because the room ends.
     pub(super) fn flush_responses(&mut self, effects: &mut Effects) {
-        for reply in self.held_responses.take_all() {
+        for reply in self.parked_responses.take_all() {
             self.hosts.send(reply, effects);
         }
     }

@@ -3,6 +3,7 @@
 use super::{Room, RoomQuery};
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::delivery::RETRY_TIMER;
+use stentor_entity_core::directory::REPORTS_TIMER;
 
 /// The reason for a timer. Its number is the token, and reliable delivery has [`RETRY_TIMER`].
 #[derive(Clone, Copy, Debug)]
@@ -33,8 +34,8 @@ pub(super) enum RoomTimer {
     Receipts,
     /// Retries the joins that wait for the probe response of an earlier occupant.
     BlockedJoins,
-    /// Sends the responses whose reports to the service have timed out.
-    Reports,
+    /// Ends the wait of parked joins and queries whose deadline has passed.
+    Parked,
 }
 
 /// Handles a timer that has run out.
@@ -58,8 +59,11 @@ const HANDLERS: &[(RoomTimer, RoomTimerHandler)] = &[
     (RoomTimer::Changes, Room::expire_changes),
     (RoomTimer::Domains, |room, _, effects| room.poll_domains(effects)),
     (RoomTimer::Receipts, Room::request_receipts),
-    (RoomTimer::BlockedJoins, Room::retry_blocked_joins),
-    (RoomTimer::Reports, Room::release_responses),
+    (RoomTimer::BlockedJoins, Room::admit_parked_if_ready),
+    (RoomTimer::Parked, |room, now, effects| {
+        room.expire_parked_joins(now, effects);
+        room.archive_requests.refuse_expired(&room.hosts, effects);
+    }),
 ];
 
 impl RoomTimer {
@@ -78,6 +82,8 @@ impl RoomTimer {
         match HANDLERS.iter().find(|(timer, _)| *timer as u64 == token) {
             Some((_, handler)) => handler(room, now, effects),
             None if token == RETRY_TIMER => room.delivery.on_retry_timer(now, effects),
+            // Parked responses are checked after each event.
+            None if token == REPORTS_TIMER => {}
             None => room.on_listener_timer(now, token, effects),
         }
     }

@@ -245,7 +245,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     pub(crate) fn report_to_service(&mut self, report: Stanza) {
         let room = &mut *self.room;
         room.delivery.post(self.now, EntityKey::Service(room.jid.to_domain()), report, self.out.effects);
-        room.held_responses.await_report(self.now, room.delivery.tail(), &room.hosts);
+        room.parked_responses.await_report(room.delivery.tail(), &room.hosts, self.out.effects);
     }
 
     /// Notifies the listeners of an event, and sends it to each webhook that wants it.

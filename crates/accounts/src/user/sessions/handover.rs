@@ -28,7 +28,7 @@ impl User {
         if let Some(reattach) = self.reattach {
             awaits_reattach = reattach.is_open;
             expected.extend(reattach.expected.into_iter().chain(reattach.lost));
-            events = reattach.deferred;
+            events = reattach.parked;
         }
         let takeover_state =
             TakeoverState { awaits_reattach, is_graceful: false, last_attachment, resources: expected };

@@ -38,7 +38,7 @@ pub(crate) struct ReattachState {
     /// Unconfirmed stanzas of the sessions that have attached.
     replays: Vec<(u64, InboundReplay)>,
     /// Events that wait, in order.
-    pub(crate) deferred: VecDeque<EntityEvent>,
+    pub(crate) parked: VecDeque<EntityEvent>,
 }
 
 /// The new attachment of a session, with the stanzas to replay. `None` if the session was not attached.
@@ -46,7 +46,7 @@ type RestoredAttachment = Option<(u64, InboundReplay)>;
 
 impl User {
     /// Handles an event while sessions are expected. Returns the event if it can be handled at once.
-    pub(crate) fn defer_during_reattach(
+    pub(crate) fn park_during_reattach(
         &mut self,
         now: Now,
         event: EntityEvent,
@@ -71,13 +71,13 @@ impl User {
                 }
             }
             // If as many events wait as a gate admits, further ones are refused, if they can be.
-            _ if event.is_gated() && reattach.deferred.len() >= ENTITY_EVENTS_MAX as usize => {
+            _ if event.is_gated() && reattach.parked.len() >= ENTITY_EVENTS_MAX as usize => {
                 self.reject_unavailable(event, effects);
             }
             _ => {
                 let gone = reattach.expected.extract_if(.., |expected| is_last_of(expected, &event));
                 reattach.lost.extend(gone);
-                reattach.deferred.push_back(event);
+                reattach.parked.push_back(event);
             }
         }
         self.finish_reattach_if_complete(now, effects);
@@ -139,7 +139,7 @@ impl User {
             self.request_missed(index);
         }
         self.resync_after_takeover(effects);
-        for event in reattach.deferred {
+        for event in reattach.parked {
             self.dispatch_event(now, event, effects);
         }
         self.settle_acknowledged();

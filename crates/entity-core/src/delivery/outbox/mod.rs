@@ -193,6 +193,11 @@ impl ReliableDelivery {
         self.outbox.unsettled.len() == self.outbox.rejected && self.bounces.is_empty()
     }
 
+    /// True if the message with this id was neither accepted nor rejected yet.
+    pub fn is_unconfirmed(&self, id: LogId) -> bool {
+        self.outbox.unsettled.get(&id).is_some_and(|entry| entry.rejection.is_none())
+    }
+
     /// Looks up the last message to this recipient that is not confirmed.
     pub fn last_unconfirmed(&mut self, target: &EntityKey) -> Option<LogId> {
         self.outbox.last_to(target)

@@ -167,7 +167,7 @@ impl Room {
             let query = StoreQuery::LogBefore { before: Some(oldest.id), limit: LOAD_BATCH_SIZE };
             self.queries.query(RoomQuery::OlderHistory, vec![query], effects);
             self.log.loading = Some(read);
-            self.probes.start_deferring();
+            self.probes.park_all_joins();
         }
     }
 
@@ -190,6 +190,6 @@ impl Room {
             }
             _ => self.log.loading = None,
         }
-        self.admit_deferred_if_ready(now, effects);
+        self.admit_parked_if_ready(now, effects);
     }
 }

@@ -21,3 +21,4 @@ pub(super) use log::{LOAD_BATCH_SIZE, RoomLogState};
 pub(super) use message_relay::RelayedMessages;
 pub(super) use moderation::{FASTEN_NS, LEGACY_MODERATE_NS, PendingRetraction};
 pub(super) use remote_relays::RemoteRelays;
+pub(crate) use xep_0313_archive::ARCHIVE_QUEUE_LIMITS;

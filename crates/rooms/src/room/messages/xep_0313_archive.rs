@@ -10,16 +10,22 @@ use stentor_entity_core::archive::{ArchiveIdCipher, ArchiveQuery, ArchiveSource,
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_entity_core::protocol::occupant_session::without_signals;
 use stentor_entity_core::room_model::OccupantRole;
-use stentor_entity_core::stanza::limit;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0359_stanza_ids::strip_own;
+use stentor_entity_core::state::WaitLimits;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Requests that are read from the store at once.
 const CONCURRENT_QUERIES_MAX: usize = 32;
 /// Requests that wait for their turn. After an outage, everybody in a large room may ask at the same time.
-const QUEUED_MAX: usize = 5_000;
+pub(crate) const ARCHIVE_QUEUE_LIMITS: WaitLimits = WaitLimits {
+    what: "pending queries in a room",
+    count_max: 5_000,
+    bytes_max: 16 * 1024 * 1024,
+    timeout: 120_000,
+    timer: RoomTimer::Parked as u64,
+};
 
 /// The archive as one person may see it.
 struct RoomArchiveView<'a> {
@@ -109,10 +115,8 @@ impl Room {
         let stanza = request.stanza;
         if self.can_search() {
             self.begin_archive_query(stanza, effects);
-        } else if self.archive_requests.len() < QUEUED_MAX {
-            self.archive_requests.push_back(stanza.clone());
         } else {
-            return Err(limit::full("pending queries in a room", QUEUED_MAX));
+            self.archive_requests.park_or_refuse(stanza.clone(), &self.hosts, effects);
         }
         Ok(IqResponse::Deferred)
     }
@@ -142,7 +146,7 @@ impl Room {
         let step = step.and_then(|view| query.resume(&view, query_result));
         self.advance_archive_query(stanza, step, effects);
         while self.can_search()
-            && let Some(stanza) = self.archive_requests.pop_front()
+            && let Some(stanza) = self.archive_requests.pop_if(|_| true)
         {
             self.begin_archive_query(&stanza, effects);
         }

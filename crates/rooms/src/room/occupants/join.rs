@@ -100,11 +100,13 @@ impl Room {
                     }
                 }
                 // The client waits to enter. Its presence waits behind its request.
-                None if self.probes.has_deferred(from) && self.probes.defer(from, stanza) => {}
-                None => self.send_not_in_room(from, &address, stanza, effects),
+                None => {
+                    if !self.park_presence(from, &address, stanza, effects) {
+                        self.send_not_in_room(from, &address, stanza, effects);
+                    }
+                }
             },
-            (_, Some(_)) if self.probes.defer(from, stanza) => {}
-            (None, Some(_)) if self.defer_if_blocked(from, &address, stanza, effects) => {}
+            (_, Some(_)) if self.park_presence(from, &address, stanza, effects) => {}
             // 7.1: a client that asks to enter first gets the list of occupants.
             (None, Some(join)) => {
                 let address = self.free_address(from, &address);

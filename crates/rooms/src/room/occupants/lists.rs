@@ -117,7 +117,7 @@ impl OccupantListTransfers {
 impl Room {
     /// A client no longer wants to enter.
     pub(crate) fn cancel_list(&mut self, client: &FullJid, effects: &mut Effects) {
-        self.probes.drop_deferred(client);
+        self.probes.drop_parked(client);
         if self.occupant_lists.in_flight.remove(client).is_some() {
             effects.delete(ENTERING, client.as_str());
         }
@@ -138,7 +138,7 @@ impl Room {
 
     /// True if a client has asked to enter, and is not in the room yet.
     pub(crate) fn is_joining(&self, client: &FullJid) -> bool {
-        self.probes.has_deferred(client) || self.occupant_lists.is_admitted(client)
+        self.probes.has_parked(client) || self.occupant_lists.is_admitted(client)
     }
 
     /// Sends the next batch of a list. Returns the list if this was its last batch.

@@ -15,25 +15,31 @@ use crate::room::{Room, RoomTimer};
 use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol::occupant_session::PROBE_ID_PREFIX;
-use stentor_xmpp::{FullJid, PresenceType, Stanza};
+use stentor_entity_core::state::{WaitLimits, WaitQueue};
+use stentor_xmpp::{FullJid, PresenceType, Stanza, ns};
 
 /// Milliseconds for which clients that want to enter wait for the responses.
 const PROBE_WAIT_TIMEOUT: u64 = 1_000;
 /// Milliseconds after which blocked joins are tried again.
 const BLOCKED_RETRY_INTERVAL: u64 = 1_000;
-/// Retries of blocked joins after which the occupants count as present. They outlast [`RETRY_INTERVAL`].
-const BLOCKED_RETRIES_MAX: u32 = 45;
 /// Milliseconds after which a client that has not responded is probed again.
 const RETRY_INTERVAL: u64 = 30_000;
 /// Milliseconds until a probe is retried in a cluster, where it can be lost with a member.
 const CLUSTER_RETRY_INTERVAL: u64 = 5_000;
 /// Clients that are probed at first. Each response allows one more probe, so the responses fit into the room's mailbox.
 const PROBE_WINDOW: u32 = 1_000;
-/// Stanzas of clients that wait to enter. Further ones do not wait.
-const DEFERRED_MAX: usize = 1_000;
+/// At these limits, a join is decided at once. So it may be refused because of an occupant who has already left.
+const JOIN_LIMITS: WaitLimits = WaitLimits {
+    what: "joins that wait while a reloaded room checks its occupants",
+    count_max: 1_000,
+    bytes_max: 16 * 1024 * 1024,
+    timeout: 45_000,
+    timer: RoomTimer::Parked as u64,
+};
+const _: () = assert!(RETRY_INTERVAL < JOIN_LIMITS.timeout, "a blocked join must outlast one lost probe");
 
 /// Clients that have not responded, by the number in the id of the probe.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct OccupantProbes {
     clients: BTreeMap<u32, FullJid>,
     /// The probe number of each client.
@@ -42,11 +48,32 @@ pub(crate) struct OccupantProbes {
     next: u32,
     /// True while clients that want to enter wait for the responses.
     is_awaited: bool,
-    /// Presence of clients that wait to enter.
-    deferred: Option<Vec<Stanza>>,
-    /// Blocked joins, and the later presence of their clients.
-    blocked: Vec<Stanza>,
-    blocked_retries: u32,
+    parking: JoinParking,
+    /// The joins that wait, and the later presence of their clients.
+    pub joins: WaitQueue<Stanza>,
+}
+
+/// The joins that have to wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum JoinParking {
+    /// The room still loads its history, or has just probed its occupants.
+    All,
+    Blocked,
+    /// A blocked join has reached its deadline, so the silent occupants count as present.
+    None,
+}
+
+impl Default for OccupantProbes {
+    fn default() -> Self {
+        Self {
+            clients: BTreeMap::new(),
+            numbers: HashMap::new(),
+            next: 0,
+            is_awaited: false,
+            parking: JoinParking::Blocked,
+            joins: WaitQueue::new(&JOIN_LIMITS),
+        }
+    }
 }
 
 fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
@@ -56,7 +83,7 @@ fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
 impl OccupantProbes {
     /// True if responses are missing, or clients wait to enter.
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.clients.is_empty() || self.deferred.is_some() || !self.blocked.is_empty()
+        !self.clients.is_empty() || self.parking == JoinParking::All || !self.joins.is_empty()
     }
 
     /// Stops waiting for this client's response.
@@ -67,37 +94,18 @@ impl OccupantProbes {
     }
 
     /// From now on, clients that want to enter wait.
-    pub(crate) fn start_deferring(&mut self) {
-        self.deferred.get_or_insert_default();
-    }
-
-    /// Keeps a client's stanza until the occupants are known. Returns false if there is no need to wait, or the queue
-    /// is full.
-    pub(crate) fn defer(&mut self, client: &FullJid, stanza: &Stanza) -> bool {
-        let is_blocked = self.blocked.iter().any(|waiting| is_from(waiting, client));
-        let queue = if is_blocked { Some(&mut self.blocked) } else { self.deferred.as_mut() };
-        let Some(queue) = queue.filter(|queue| queue.len() < DEFERRED_MAX) else { return false };
-        queue.push(stanza.clone());
-        true
+    pub(crate) fn park_all_joins(&mut self) {
+        self.parking = JoinParking::All;
     }
 
     /// True if a stanza of this client is waiting.
-    pub(crate) fn has_deferred(&self, client: &FullJid) -> bool {
-        self.deferred.iter().flatten().chain(&self.blocked).any(|stanza| is_from(stanza, client))
+    pub(crate) fn has_parked(&self, client: &FullJid) -> bool {
+        self.joins.iter().any(|stanza| is_from(stanza, client))
     }
 
     /// Drops the stanzas of a client that no longer wants to enter.
-    pub(crate) fn drop_deferred(&mut self, client: &FullJid) {
-        for queue in self.deferred.iter_mut().chain([&mut self.blocked]) {
-            queue.retain(|stanza| !is_from(stanza, client));
-        }
-    }
-
-    /// Returns the stanzas that waited. Later ones wait only if they are blocked.
-    pub(crate) fn take_deferred(&mut self) -> Vec<Stanza> {
-        let mut stanzas = std::mem::take(&mut self.blocked);
-        stanzas.extend(self.deferred.take().unwrap_or_default());
-        stanzas
+    pub(crate) fn drop_parked(&mut self, client: &FullJid) {
+        self.joins.take_if(|stanza| is_from(stanza, client));
     }
 }
 
@@ -120,7 +128,7 @@ impl Room {
         self.probes.numbers = restored.iter().cloned().zip(0..).collect();
         self.probes.clients = (0..).zip(restored).collect();
         self.probes.is_awaited = true;
-        self.probes.start_deferring();
+        self.probes.park_all_joins();
         RoomTimer::ProbeWait.set(PROBE_WAIT_TIMEOUT, effects);
         self.retry_probes(effects);
     }
@@ -187,54 +195,61 @@ impl Room {
             || (self.occupants.is_nick_taken(nick, &user) && !is_holder_confirmed)
     }
 
-    /// Keeps a join request that is blocked. Returns false if it has to be decided now.
-    pub(super) fn defer_if_blocked(
+    /// Parks available presence that has to wait. Returns false if it has to be decided now.
+    pub(super) fn park_presence(
         &mut self,
         client: &FullJid,
         address: &FullJid,
-        request: &Stanza,
+        presence: &Stanza,
         effects: &mut Effects,
     ) -> bool {
-        if !self.is_blocked_by_probes(client, address) {
-            return false;
+        let is_new = self.occupants.by_client(client).is_none();
+        let must_wait = match self.probes.parking {
+            _ if self.probes.has_parked(client) => true,
+            _ if !presence.has_child("x", ns::MUC) => false,
+            JoinParking::All => true,
+            JoinParking::Blocked => is_new && self.is_blocked_by_probes(client, address),
+            JoinParking::None => false,
+        };
+        if must_wait && self.probes.parking == JoinParking::Blocked {
+            RoomTimer::BlockedJoins.ensure(BLOCKED_RETRY_INTERVAL, effects);
         }
-        let probes = &mut self.probes;
-        if probes.blocked_retries >= BLOCKED_RETRIES_MAX || probes.blocked.len() >= DEFERRED_MAX {
-            effects.limit_reached(format!(
-                "While a reloaded room checks its occupants, at most {DEFERRED_MAX} joins are queued, for up to \
-                 {BLOCKED_RETRIES_MAX} seconds. A join may be refused because of an occupant who has already left."
-            ));
-            return false;
-        }
-        probes.blocked.push(request.clone());
-        RoomTimer::BlockedJoins.ensure(BLOCKED_RETRY_INTERVAL, effects);
-        true
-    }
-
-    /// Handles the blocked joins again.
-    pub(crate) fn retry_blocked_joins(&mut self, now: Now, effects: &mut Effects) {
-        self.probes.blocked_retries += 1;
-        for stanza in std::mem::take(&mut self.probes.blocked) {
-            self.handle_presence(now, &stanza, effects);
-        }
+        must_wait && self.probes.joins.park(presence.clone(), presence.size(), effects).is_ok()
     }
 
     /// Ends the wait for responses, because the occupants are known or the timeout has expired.
     pub(crate) fn end_probe_wait(&mut self, now: Now, effects: &mut Effects) {
         self.probes.is_awaited = false;
-        self.admit_deferred_if_ready(now, effects);
+        self.admit_parked_if_ready(now, effects);
     }
 
     /// Lets clients in, unless the room still waits for its occupants or its history.
-    pub(crate) fn admit_deferred_if_ready(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn admit_parked_if_ready(&mut self, now: Now, effects: &mut Effects) {
         if !self.probes.is_awaited && !self.log.is_loading() {
-            self.admit_deferred(now, effects);
+            self.admit_parked(now, effects);
         }
     }
 
-    /// Handles the requests of clients that waited to enter.
-    pub(crate) fn admit_deferred(&mut self, now: Now, effects: &mut Effects) {
-        for stanza in self.probes.take_deferred() {
+    /// Handles the parked joins again. Those that are still blocked keep the deadline of the oldest.
+    pub(crate) fn admit_parked(&mut self, now: Now, effects: &mut Effects) {
+        if self.probes.parking == JoinParking::All {
+            self.probes.parking = JoinParking::Blocked;
+        }
+        let Some(deadline) = self.probes.joins.deadline() else { return };
+        for stanza in self.probes.joins.take_all() {
+            self.handle_presence(now, &stanza, effects);
+        }
+        self.probes.joins.limit_deadlines(deadline, effects);
+    }
+
+    /// Decides all parked joins, if the oldest has reached its deadline.
+    pub(crate) fn expire_parked_joins(&mut self, now: Now, effects: &mut Effects) {
+        let mut joins = self.probes.joins.take_expired(effects);
+        if !joins.is_empty() {
+            self.probes.parking = JoinParking::None;
+            joins.extend(self.probes.joins.take_all());
+        }
+        for stanza in joins {
             self.handle_presence(now, &stanza, effects);
         }
     }

@@ -91,7 +91,7 @@ impl Room {
         let Some(client) = stanza.from().and_then(Jid::to_full) else { return true };
         let session = self.occupants.session_of(&client).filter(|session| session.id == id);
         match (session, after) {
-            (_, None) if self.probes.has_deferred(&client) || self.occupant_lists.contains(&client) => {
+            (_, None) if self.probes.has_parked(&client) || self.occupant_lists.contains(&client) => {
                 self.send_signal(&client, OccupantSignal::Joining(id), effects);
             }
             (_, None) => self.send_signal(&client, OccupantSignal::NotJoined(id), effects),

@@ -141,7 +141,7 @@ fn publication_after_a_restriction_does_not_reach_excluded_subscribers() {
 }
 
 #[test]
-fn publication_waits_for_the_owners_roster_only_until_the_timeout() {
+fn publication_is_refused_if_the_owners_roster_does_not_arrive_in_time() {
     let mut scenario = Scenario::online(&[ANN, BOB]);
     let requests = restriction_and_publication(&mut scenario);
     scenario.unreachable = Some(key("ann@a.example"));
@@ -150,7 +150,7 @@ fn publication_waits_for_the_owners_roster_only_until_the_timeout() {
     assert!(!early.contains("id='publish'"), "{early}");
     scenario.advance_time(9);
     let responses = scenario.take(ANN).concat();
-    assert!(responses.contains("type='result' id='publish'"), "{responses}");
+    assert!(responses.contains("id='publish'><error type='wait'>"), "{responses}");
 }
 
 #[test]
