@@ -93,6 +93,8 @@ impl fmt::Debug for Password {
 pub struct Effects {
     pub(crate) writes: Vec<StoreWrite>,
     pub(crate) outgoing: Vec<OutgoingEffect>,
+    /// See [`crate::WriteSet::is_background`].
+    pub(crate) is_background: bool,
     /// Requests that had been parked, and were handled in this event.
     pub(crate) resumed: Vec<Stanza>,
     /// The wake-ups that the timers need, each with its delay and its token.

@@ -1,6 +1,6 @@
 //! Collects write sets in batches. A lane is a writing connection of the store, with one batch in flight at a time.
 
-use crate::limits::{BATCH_BYTES_MAX, BATCH_SETS_MAX};
+use crate::limits::{BATCH_BACKGROUND_SHARE, BATCH_BYTES_MAX, BATCH_SETS_MAX};
 use crate::{CommitError, CommitOffer, EntityKey, Epoch, Slot, StoreWrite, WriteSet};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -36,6 +36,9 @@ pub struct CommitOutcome<T = ()> {
 /// sets of an owner are committed in order, and a slow batch holds up only its own slots, and the sets that
 /// [follow](WriteSet::offer_taken) theirs.
 ///
+/// [Background](WriteSet::is_background) sets fill the batches for which no other set is ready. Otherwise they get only a
+/// small share, so that the batch is committed soon.
+///
 /// After a refusal, all sets of that owner are refused until the entity is loaded again. Ticket 1 shows that. The
 /// entity may have issued further sets before it learned of the refusal. They must not be committed without the
 /// missing one.
@@ -46,6 +49,8 @@ pub struct LaneScheduler<T = ()> {
     busy: SlotSet,
     rejected: HashMap<EntityKey, CommitError>,
     sets_max: usize,
+    /// The number of background sets in `waiting`.
+    background: usize,
 }
 
 #[derive(Debug)]
@@ -100,6 +105,7 @@ impl<T> LaneScheduler<T> {
             busy: SlotSet([0; _]),
             rejected: HashMap::new(),
             sets_max: BATCH_SETS_MAX,
+            background: 0,
         }
     }
 
@@ -117,12 +123,15 @@ impl<T> LaneScheduler<T> {
             }
             self.rejected.remove(&set.owner);
         }
+        self.background += usize::from(set.is_background);
         self.waiting.push_back((tag, set.owner.slot(), set));
         None
     }
 
     /// The next batch of a lane, if a set is [ready](LaneScheduler::ready) and the lane has no batch in flight.
     pub fn next_batch(&mut self, lane: usize) -> Option<WriteBatch> {
+        let urgent = self.urgent_slots();
+        let mut share = BATCH_BACKGROUND_SHARE;
         let lane = self.lanes.get_mut(lane).filter(|lane| lane.in_flight.is_empty())?;
         let mut sets = Vec::new();
         let mut skipped = Vec::new();
@@ -130,10 +139,16 @@ impl<T> LaneScheduler<T> {
         let mut busy = self.busy.clone();
         while sets.len() < self.sets_max && bytes < BATCH_BYTES_MAX {
             let Some((tag, slot, set)) = self.waiting.pop_front() else { break };
+            let is_optional = urgent.as_ref().is_some_and(|urgent| !urgent.contains(slot));
+            if is_optional && share == 0 {
+                busy.set(slot, true);
+            }
             if busy.hold_back(slot, &set) {
                 skipped.push((tag, slot, set));
                 continue;
             }
+            share -= usize::from(is_optional);
+            self.background -= usize::from(set.is_background);
             bytes += set.writes.iter().map(StoreWrite::bytes).sum::<usize>();
             let owner = set.owner.clone();
             let epoch = set.epoch;
@@ -153,6 +168,18 @@ impl<T> LaneScheduler<T> {
         }
         lane.batches += 1;
         Some(WriteBatch { number: lane.batches, sets })
+    }
+
+    /// The slots with sets that go first, if there are such sets and background sets. A slot's earlier sets go with them.
+    fn urgent_slots(&self) -> Option<SlotSet> {
+        if self.background == 0 {
+            return None;
+        }
+        let mut urgent = None;
+        for (_, slot, _) in self.waiting.iter().filter(|(_, _, set)| !set.is_background) {
+            urgent.get_or_insert(SlotSet([0; _])).set(*slot, true);
+        }
+        urgent
     }
 
     /// The batch of a lane is finished. If sets of an owner were refused, the sets of that owner that wait here are
@@ -187,7 +214,13 @@ impl<T> LaneScheduler<T> {
                 Err(error) => outcomes.push(reject(tag, set, error)),
             }
         }
+        self.background = self.waiting.iter().filter(|(_, _, set)| set.is_background).count();
         outcomes
+    }
+
+    /// The number of background sets that wait.
+    pub fn background(&self) -> usize {
+        self.background
     }
 
     /// The number of sets that wait.
@@ -234,6 +267,7 @@ mod tests {
             ticket,
             writes: vec![StoreWrite::Erase],
             offer_role: None,
+            is_background: false,
         }
     }
 
@@ -292,6 +326,26 @@ mod tests {
     }
 
     #[test]
+    fn chat_passes_notifications_and_they_fill_the_other_batches() {
+        let mut lane = LaneScheduler::new(1);
+        for number in 0..1_000 {
+            lane.push(WriteSet { is_background: true, ..set(&format!("reader{number}"), 1) });
+        }
+        lane.push(set("reader999", 2));
+        let first = lane.next_batch(0).unwrap().sets;
+        let of_chat = first.iter().filter(|set| set.owner == key("reader999"));
+        assert_eq!(of_chat.map(|set| set.ticket).collect::<Vec<_>>(), [1, 2]);
+        assert!(
+            (BATCH_BACKGROUND_SHARE..2 * BATCH_BACKGROUND_SHARE).contains(&first.len()),
+            "{}",
+            first.len()
+        );
+        lane.finish_batch(0, &[]);
+        assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(BATCH_SETS_MAX));
+        assert_eq!(lane.background(), 1_001 - first.len() - BATCH_SETS_MAX);
+    }
+
+    #[test]
     fn size_of_a_batch_is_limited() {
         let mut lane = LaneScheduler::new(1);
         for ticket in 1..=BATCH_SETS_MAX as u64 + 1 {
@@ -304,7 +358,14 @@ mod tests {
         for ticket in 1..=3 {
             let value = Some(vec![0; BATCH_BYTES_MAX / 2].into());
             let writes = vec![StoreWrite::Amend { id: crate::LogId(1), value }];
-            lane.push(WriteSet { owner: key("a"), epoch: Epoch(1), ticket, writes, offer_role: None });
+            lane.push(WriteSet {
+                owner: key("a"),
+                epoch: Epoch(1),
+                ticket,
+                writes,
+                offer_role: None,
+                is_background: false,
+            });
         }
         assert_eq!(lane.next_batch(0).map(|batch| batch.sets.len()), Some(2));
     }

@@ -19,6 +19,8 @@ pub const PANICS_MAX: u32 = 5;
 pub const CONTACT_BYTES_MAX: usize = 1_000;
 /// Write sets in one batch, for each shard of the store.
 pub const BATCH_SETS_MAX: usize = 256;
+/// Background sets in a batch that has other sets. So many cost it little time, and they progress under any load.
+pub const BATCH_BACKGROUND_SHARE: usize = 16;
 /// Bytes of values at which a batch accepts no further set.
 pub const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 

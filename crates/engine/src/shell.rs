@@ -113,6 +113,8 @@ impl<E: Entity> Shell<E> {
             _ => None,
         };
         let mut effects = self.new_effects(now);
+        effects.is_background = matches!((&self.key, &event), (EntityKey::User(_), EntityEvent::Forward(forward))
+            if matches!(forward.name.sender, EntityKey::Node(_)));
         self.entity.handle(now, event, &mut effects);
         if let Some(why) = self.retire_reason {
             // The entity must finish any work that this event has deferred, because there is no later chance.
@@ -285,6 +287,7 @@ impl<E: Entity> Shell<E> {
                 ticket,
                 writes: effects.writes,
                 offer_role,
+                is_background: effects.is_background,
             }));
         }
         // One event can have an effect for each of thousands of people.

@@ -138,6 +138,8 @@ pub struct WriteSet {
     pub writes: Vec<StoreWrite>,
     /// Its role in an offer, if it has one.
     pub offer_role: Option<OfferRole>,
+    /// True if it stores a node's notification. Nobody waits for that, so other sets [go first](crate::LaneScheduler).
+    pub is_background: bool,
 }
 
 /// Why an owner's write sets were not committed. None of the owner's sets in the batch was.

@@ -102,6 +102,7 @@ mod tests {
             ticket: 1,
             writes: vec![StoreWrite::Erase; writes],
             offer_role: None,
+            is_background: false,
         }
     }
 

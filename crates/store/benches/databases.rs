@@ -254,7 +254,14 @@ impl BenchWriter {
                 expect: Precondition::Any,
             });
         }
-        Ok(WriteSet { owner, epoch: Epoch(self.epoch), ticket: 1, writes, offer_role: None })
+        Ok(WriteSet {
+            owner,
+            epoch: Epoch(self.epoch),
+            ticket: 1,
+            writes,
+            offer_role: None,
+            is_background: false,
+        })
     }
 
     /// The seconds that all processes of the database have used, with their ended children.

@@ -122,6 +122,7 @@ impl EngineWorkload {
             ticket: id,
             writes: vec![StoreWrite::Append(append)],
             offer_role: None,
+            is_background: false,
         })
     }
 

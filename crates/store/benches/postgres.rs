@@ -221,6 +221,7 @@ impl PostgresWorkload {
             ticket: id,
             writes: vec![StoreWrite::Append(append)],
             offer_role: None,
+            is_background: false,
         })
     }
 }

@@ -116,6 +116,7 @@ mod tests {
             ticket: id,
             writes: vec![StoreWrite::Append(append)],
             offer_role: None,
+            is_background: false,
         };
         WriteBatch { number: id, sets: vec![set] }
     }

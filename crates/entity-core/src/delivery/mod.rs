@@ -27,7 +27,7 @@ pub use forward_history::{SEEN, eviction_threshold};
 pub(crate) use ids::first_id_at;
 pub use ids::id_timestamp;
 pub use inbound_queue::{InboundDispatch, InboundQueue};
-pub use outbox::{HeldForward, OutgoingMessage, RETRY_TIMER, SettleUrgency, SettledEntry};
+pub use outbox::{OutgoingMessage, RETRY_TIMER, SettleUrgency, SettledEntry};
 
 use crate::lazy_box::LazyBox;
 use bounces::DelegatedBounces;

@@ -19,8 +19,6 @@ mod last_item;
 mod load;
 mod notify;
 mod owner;
-mod paced_forwards;
-mod pacer;
 mod presence;
 mod publish;
 mod rate_limit;
@@ -41,7 +39,6 @@ use expiry::NodeExpiry;
 use grants::RecoveredReports;
 use items::ItemIndex;
 use last_item::WaitingLastItems;
-use paced_forwards::PacedForwards;
 use rate_limit::PublishRateLimiter;
 use read::NodeQuery;
 use recheck::SubscriberRecheck;
@@ -80,10 +77,8 @@ mod timer {
     pub(super) const SETTLE: u64 = 1;
     /// Removes expired items.
     pub(super) const EXPIRE: u64 = 2;
-    /// Sends further durable notifications of a large node.
-    pub(super) const PACE: u64 = 3;
     /// Refuses parked requests whose deadline has passed.
-    pub(super) const PARKED: u64 = 4;
+    pub(super) const PARKED: u64 = 3;
 }
 
 /// The entity of one PubSub node.
@@ -104,7 +99,6 @@ pub struct ServiceNode {
     items: ItemIndex,
     subscribers: SubscriptionTable,
     delivery: ReliableDelivery,
-    paced: Option<Box<PacedForwards>>,
     rates: PublishRateLimiter,
     itemless_publications: ItemlessPublications,
     queries: PendingQueries<NodeQuery>,
@@ -137,7 +131,6 @@ impl Entity for ServiceNode {
             items: ItemIndex::default(),
             subscribers: SubscriptionTable::for_node(key.jid()),
             delivery: ReliableDelivery::new(key.clone(), hosts.injected_bugs),
-            paced: None,
             rates: PublishRateLimiter::default(),
             itemless_publications: ItemlessPublications::default(),
             queries: PendingQueries::default(),
@@ -173,11 +166,7 @@ impl Entity for ServiceNode {
             EntityEvent::Relay(stanza) => self.handle_stanza(now, &stanza, effects),
             EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
             EntityEvent::Rows(token, rows) => self.on_query_result(now, token, rows, effects),
-            EntityEvent::Timer(RETRY_TIMER) => {
-                self.delivery.on_retry_timer(now, effects);
-                self.send_paced(now, effects);
-            }
-            EntityEvent::Timer(timer::PACE) => self.send_paced(now, effects),
+            EntityEvent::Timer(RETRY_TIMER) => self.delivery.on_retry_timer(now, effects),
             EntityEvent::Timer(timer::SETTLE) => self.settle(now, effects),
             EntityEvent::Timer(timer::EXPIRE) => {
                 self.expire(now, effects);

@@ -2,7 +2,6 @@
 //! its service.
 
 use super::load::OUTBOX_MAX;
-use super::pacer::IN_FLIGHT_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use std::collections::BTreeMap;
@@ -23,6 +22,9 @@ const OUTBOX_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Settled entries that may stay in the log until the next write, and for how many milliseconds.
 const SETTLED_MAX: usize = 256;
 const SETTLE_DELAY: u64 = 2_000;
+/// Forwards that all relays of a node have in flight together. So many fill the batches of the store, and keep the
+/// mailboxes short.
+const IN_FLIGHT_MAX: usize = 256;
 /// People in one report to the service.
 const USERS_PER_REPORT_MAX: usize = 500;
 
@@ -116,7 +118,7 @@ impl ServiceNode {
         for (jid, has_gap) in gaps.iter() {
             self.subscribers.set_gap(jid, *has_gap, effects);
         }
-        self.post_notifications(now, kept, effects);
+        self.delivery.post_all(now, kept, effects);
         if self.subscribers.has_relays() {
             self.sync_relays(now, effects);
             let relays: Vec<u16> = self.subscribers.relays().collect();
@@ -192,7 +194,6 @@ impl ServiceNode {
     pub(super) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         let is_local = matches!(confirmation.target, EntityKey::User(_));
         let target = confirmation.target.clone();
-        self.pace_after(now, &confirmation, effects);
         self.notify_after_late_report(now, &confirmation, effects);
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects)
             && let Some(to) = stanza.to()

@@ -8,7 +8,6 @@
 //! [backlog](super::relay_backlog).
 
 use super::SUBSCRIBERS;
-use super::pacer::ForwardPacer;
 use super::relay_backlog::{ACCOUNTS_MAX, BACKLOG, RelayBacklog};
 use super::subscribers::{NodeSubscription, SubscriptionTable, with_gap_notice};
 use std::collections::BTreeMap;
@@ -35,8 +34,6 @@ const RETRIES_MAX: u8 = 2;
 mod timer {
     /// Sends unconfirmed forwards again.
     pub(super) const RETRY: u64 = 0;
-    /// Continues the round after a pause.
-    pub(super) const PACE: u64 = 1;
 }
 
 /// The entity of one relay.
@@ -60,7 +57,6 @@ pub struct NodeRelay {
 struct RelayRound {
     forward: ForwardedStanza,
     window: usize,
-    pacer: ForwardPacer,
     /// The subscribers to whom it was not sent yet.
     remaining: Vec<Jid>,
     /// The subscribers who have not confirmed it, by account.
@@ -212,22 +208,14 @@ impl NodeRelay {
         }
     }
 
-    /// Sends what the window and the pacer allow, and begins the next message when one is done.
+    /// Sends what the window allows, and begins the next message when one is done.
     fn advance(&mut self, now: Now, effects: &mut Effects) {
         loop {
             while let Some(round) = self.round.as_mut()
-                && !round.remaining.is_empty()
                 && round.in_flight.len() < round.window
-                && round.pacer.poll_ready(now, timer::PACE, effects)
                 && let Some(to) = round.remaining.pop()
             {
-                let account = account_of(&to);
                 self.send(to, 0, effects);
-                if let Some(round) = self.round.as_mut()
-                    && round.in_flight.contains_key(&account)
-                {
-                    round.pacer.on_sent(now, account, round.forward.name.id);
-                }
             }
             self.finish_round(now, effects);
             if self.round.is_some() || self.waits_for_backlog(now) {
@@ -291,7 +279,6 @@ impl NodeRelay {
                 self.round = Some(RelayRound {
                     forward: stanza,
                     window,
-                    pacer: ForwardPacer::new(window),
                     remaining,
                     in_flight: BTreeMap::new(),
                     lagging: Vec::new(),
@@ -385,9 +372,6 @@ impl NodeRelay {
     }
 
     fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
-        if let Some(round) = &mut self.round {
-            round.pacer.on_confirm(now, &confirmation);
-        }
         let ForwardConfirmation { id, target, outcome } = confirmation;
         if let Some((first, to, stanza)) = self.backlog.first(&target) {
             if first == id && matches!(outcome, ForwardOutcome::Accepted | ForwardOutcome::Rejected(_)) {

@@ -41,6 +41,7 @@ impl Scenario {
             ticket: 1,
             writes: (0..count).map(put).collect(),
             offer_role: None,
+            is_background: false,
         };
         assert!(self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] }).is_empty());
     }

@@ -74,7 +74,7 @@ impl GoldenRecorder {
             // The token of a timer never leaves its entity.
             ShellOutput::Timer(after, _) => writeln!(self.effects, "{} timer {after}", key.jid()).unwrap(),
             // `offer_role` is set by the shell, so it is not an effect of the entity.
-            ShellOutput::Write(WriteSet { owner, epoch, ticket, writes, offer_role: _ }) => {
+            ShellOutput::Write(WriteSet { owner, epoch, ticket, writes, .. }) => {
                 let fields =
                     format!("owner: {owner:?}, epoch: {epoch:?}, ticket: {ticket}, writes: {writes:?}");
                 writeln!(self.effects, "{} Write(WriteSet {{ {fields} }})", key.jid()).unwrap();

@@ -24,7 +24,8 @@ impl Scenario {
         let owner = EntityKey::Room(super::bare(room));
         self.batches += 1;
         let writes = (1..=count).map(put).collect();
-        let set = WriteSet { owner, epoch: Epoch(1), ticket: 1, writes, offer_role: None };
+        let set =
+            WriteSet { owner, epoch: Epoch(1), ticket: 1, writes, offer_role: None, is_background: false };
         assert!(self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] }).is_empty());
         // Loads the room, and ends its wait for responses from these occupants.
         self.run_isolated(room, |shell, now, out| shell.handle(now, EntityEvent::Timer(1), out));

@@ -83,7 +83,8 @@ impl super::Scenario {
     }
 
     fn writes_of(&mut self, owner: EntityKey, writes: Vec<StoreWrite>) {
-        let set = WriteSet { owner, epoch: Epoch(1), ticket: 0, writes, offer_role: None };
+        let set =
+            WriteSet { owner, epoch: Epoch(1), ticket: 0, writes, offer_role: None, is_background: false };
         self.batches += 1;
         let refused = self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] });
         assert!(refused.is_empty(), "{refused:?}");

@@ -95,6 +95,7 @@ fn batch(owners: &[&str], id: u64) -> WriteBatch {
             ticket: id,
             writes: vec![put, append],
             offer_role: None,
+            is_background: false,
         }
     };
     WriteBatch { number: id, sets: owners.iter().map(set).collect() }

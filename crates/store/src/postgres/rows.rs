@@ -468,6 +468,7 @@ mod tests {
                 ticket: 1,
                 writes: keys.iter().map(delete).collect(),
                 offer_role: None,
+                is_background: false,
             };
             let batch = WriteBatch { number: 1, sets: vec![set] };
             let columns = BatchColumns::from_batch(&batch);

@@ -29,6 +29,8 @@ const SLOW_FACTOR: u32 = 4;
 const SLOW_AFTER: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
 /// The minimum time for a slow batch if another lane has to connect first, which takes longer than a short disk stall.
 const CONNECT_AFTER: Duration = Duration::from_millis(100);
+/// Background sets that may wait for a lane in addition to the others, so that those need not queue behind them.
+const BACKGROUND_WAITING_MAX: usize = 4_096;
 
 /// Write sets, each with the number of its arbiter.
 type WriteSetQueue = BoundedQueue<(u16, WriteSet)>;
@@ -155,24 +157,33 @@ impl BatchWriter<'_> {
         if let Some(lane) = self.pool.take_spare(now) {
             return self.yield_for(WriterStep::Disconnect(lane));
         }
-        self.sets.set_wake_threshold(if self.lanes.waiting() < self.waiting_max {
-            wanted
-        } else {
-            usize::MAX
-        });
+        self.sets.set_wake_threshold(if self.capacity() > 0 { wanted } else { usize::MAX });
         WriterStep::Wait(until.into_iter().chain(self.pool.spare_from()).min())
+    }
+
+    /// The number of sets that `lanes` can take.
+    fn capacity(&self) -> usize {
+        (self.waiting_max + self.lanes.background().min(BACKGROUND_WAITING_MAX))
+            .saturating_sub(self.lanes.waiting())
     }
 
     /// Moves sets from the queue to `lanes`. Returns false if the queue is closed and empty.
     fn take_sets(&mut self, now: Instant) -> bool {
-        let room = self.waiting_max.saturating_sub(self.lanes.waiting());
-        let mut taken = Vec::new();
-        let Some(refused) = self.sets.take(room, false, &mut taken) else { return false };
-        self.arbiters.notify_capacity(refused);
-        self.group_commit.record_sets(taken.len(), now);
-        let settled = taken.into_iter().filter_map(|(tag, set)| self.lanes.push_tagged(tag, set));
-        report(settled.collect(), self.arbiters);
-        true
+        loop {
+            let capacity = self.capacity();
+            let mut taken = Vec::new();
+            let Some(refused) = self.sets.take(capacity, false, &mut taken) else { return false };
+            self.arbiters.notify_capacity(refused);
+            let background = taken.iter().filter(|(_, set)| set.is_background).count();
+            // Notifications must not make chats wait for a larger batch.
+            self.group_commit.record_sets(taken.len() - background, now);
+            let has_more = background > 0 && taken.len() == capacity;
+            let settled = taken.into_iter().filter_map(|(tag, set)| self.lanes.push_tagged(tag, set));
+            report(settled.collect(), self.arbiters);
+            if !has_more {
+                return true;
+            }
+        }
     }
 
     /// For how many sets the next batch waits, and until when at most.

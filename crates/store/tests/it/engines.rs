@@ -112,7 +112,14 @@ pub(crate) fn user(address: &str) -> EntityKey {
 }
 
 pub(crate) fn set(owner: &EntityKey, writes: Vec<StoreWrite>) -> WriteSet {
-    WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 1, writes, offer_role: None }
+    WriteSet {
+        owner: owner.clone(),
+        epoch: Epoch(1),
+        ticket: 1,
+        writes,
+        offer_role: None,
+        is_background: false,
+    }
 }
 
 pub(crate) const ROSTER: Collection = Collection("roster");

@@ -1,12 +1,10 @@
 //! The entity's sent but unconfirmed messages: the log entries with `way='out'`, and their forwards.
 
 mod events;
-mod held;
 mod inspect;
 mod limits;
 mod urgency;
 
-pub use held::HeldForward;
 pub use urgency::SettleUrgency;
 
 use super::dedup::{exchange_key, rejection_key};
@@ -100,8 +98,6 @@ struct OutboxEntry {
     accepted_at: u64,
     /// True if the message's recipient cannot be reached at the moment.
     is_deferred: bool,
-    /// True if it is a [`HeldForward`] that was not sent yet.
-    is_held: bool,
     /// When it was last sent, on the monotonic clock, and whether that was a retry. Zero if it was not sent since
     /// the entity was loaded.
     sent_at: u64,
@@ -121,7 +117,6 @@ impl OutboxEntry {
             message,
             accepted_at,
             is_deferred: false,
-            is_held: false,
             sent_at: 0,
             is_retry: false,
             dropped_events: 0,
@@ -487,7 +482,7 @@ impl ReliableDelivery {
     pub fn retry(&mut self, now: Now, only: Option<&EntityKey>, effects: &mut Effects) {
         let is_due = |entry: &OutboxEntry| match only {
             Some(target) => entry.target == *target,
-            None if entry.rejection.is_some() || entry.is_held => false,
+            None if entry.rejection.is_some() => false,
             None if entry.is_deferred => entry.sent_at + DEFERRED_RETRY_TIMEOUT <= now.monotonic,
             None => entry.sent_at == 0 || entry.sent_at + timeouts::FORWARD_RETRY <= now.monotonic,
         };
@@ -509,7 +504,6 @@ impl ReliableDelivery {
             let Some(entry) = self.outbox.unsettled.get_mut(&id) else { continue };
             entry.sent_at = now.monotonic;
             entry.is_retry = true;
-            entry.is_held = false;
             entry.dropped_events = 0;
             entry.is_deferred = false;
             let target = entry.target.clone();

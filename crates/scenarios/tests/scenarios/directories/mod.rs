@@ -89,7 +89,14 @@ impl DirectoryHarness {
             expect: Precondition::Any,
         };
         let writes = records.into_iter().map(put).collect();
-        self.commit(WriteSet { owner: owner.clone(), epoch: Epoch(1), ticket: 0, writes, offer_role: None });
+        self.commit(WriteSet {
+            owner: owner.clone(),
+            epoch: Epoch(1),
+            ticket: 0,
+            writes,
+            offer_role: None,
+            is_background: false,
+        });
     }
 
     fn commit(&mut self, set: WriteSet) {

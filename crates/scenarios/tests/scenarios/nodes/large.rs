@@ -163,7 +163,7 @@ fn renewed_subscription_gets_earlier_items_first() {
 
 /// Francisco is the last subscriber whom the node notifies itself. The forwards before his are never confirmed.
 #[test]
-fn large_node_paces_its_own_notifications_and_loses_none() {
+fn silent_account_delays_no_other_subscriber_of_a_large_node() {
     for node_dies in [false, true] {
         let mut scenario = online_scenario();
         scenario.hosts_mut().relay_subscriptions_max = 10;
@@ -176,13 +176,13 @@ fn large_node_paces_its_own_notifications_and_loses_none() {
         scenario.clear();
         scenario.unreachable = Some(stentor_scenarios::key("crowd0@a.example/0"));
         publishes_all(&mut scenario, "ab");
-        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["", "ab"]);
+        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["ab", "ab"]);
         if node_dies {
             scenario.dies(&EntityKey::Node(stentor_scenarios::bare("princely_musings@pubsub.a.example")));
         }
         publishes_all(&mut scenario, "c");
         scenario.advance_time(20);
-        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["abc", "c"]);
+        assert_eq!([FRANCISCO, HORATIO].map(|client| items(&mut scenario, client)), ["c", "c"]);
     }
 }
 

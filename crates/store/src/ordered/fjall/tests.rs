@@ -41,7 +41,14 @@ fn user(name: &str) -> EntityKey {
 fn append(store: &mut OrderedBackend<FjallTable>, name: &str, id: u64) {
     let value = format!("{name}-{id}-{}", "x".repeat(5_000)).into();
     let writes = vec![StoreWrite::Append(LogAppend { id: LogId(id), contact: Some("nurse".into()), value })];
-    let sets = vec![WriteSet { owner: user(name), epoch: Epoch(1), ticket: 1, writes, offer_role: None }];
+    let sets = vec![WriteSet {
+        owner: user(name),
+        epoch: Epoch(1),
+        ticket: 1,
+        writes,
+        offer_role: None,
+        is_background: false,
+    }];
     assert_eq!(store.commit(&WriteBatch { number: 1, sets }), []);
 }
 
