@@ -4,6 +4,7 @@ use super::presence_resync::{AVAILABILITY_PROBE_ID, RESYNC_PROBE_ID};
 use super::sharing::GROUP_PROBE_ID;
 use crate::user::messages::StrandedScope;
 use crate::user::sessions::{AvailablePresence, StanzaSource};
+use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, Resource, User};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ impl User {
         let is_initial = resource.presence.is_none();
         let accepted_messages = resource.accepts_messages();
         resource.presence = Some(Box::new(AvailablePresence { sent_at: Some(now.unix), ..available }));
+        effects.cancel_timer(UserTimer::InitialPresence(resource.attachment).token());
         self.ended.retain(|ended| *ended != resource.jid);
         if priority >= 0 && !accepted_messages {
             self.begin_accepting(index);

@@ -9,7 +9,7 @@
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
-use super::inbox::{DELIVERED_MAX, is_device_only};
+use super::inbox::{DELIVERED_MAX, InboxEntry, is_device_only};
 use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use crate::user::timer::UserTimer;
@@ -50,6 +50,7 @@ impl User {
         let is_absent = self.decide_absence(&mut entry);
         let id = self.append_incoming(&entry, effects);
         self.record_muc_private(&entry, id);
+        self.await_first_presences(id, effects);
         let stamped = self.entry_with_stanza_id(id, &entry);
         let bytes = stamped.to_bytes();
         let recipients: Vec<usize> =
@@ -298,21 +299,45 @@ impl User {
         if self.resources.get(index).is_some_and(|resource| resource.management.is_none()) {
             self.confirm_read(index);
         }
-        let are_stored = self
-            .inbox
-            .waiting
-            .values()
-            .any(|waiting| waiting.is_free() && waiting.addressed_resource.is_none());
-        let Some(resource) =
-            self.resources.get_mut(index).filter(|r| r.delivery_mode == DeliveryMode::Silent)
+        let Some(resource) = self.resources.get(index).filter(|r| r.delivery_mode == DeliveryMode::Silent)
         else {
             return;
         };
-        if are_stored {
-            resource.delivery_mode = DeliveryMode::AwaitingPresence;
-            UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
+        UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
+        if self.inbox.waiting.values().any(|waiting| self.comes_with_presence(waiting, index)) {
+            self.await_presence(index);
         } else {
             self.start_delivery(index, effects);
+        }
+    }
+
+    /// True if the resource would get this entry only after its first presence, even if other streams have it too.
+    fn comes_with_presence(&self, waiting: &InboxEntry, index: usize) -> bool {
+        let is_for_any = |name: &str| {
+            let owner = self.resources.iter().enumerate().find(|(_, resource)| resource.name() == name);
+            !waiting.is_device_only && owner.is_none_or(|(at, owner)| at != index && owner.session.is_none())
+        };
+        !waiting.is_delivered && waiting.addressed_resource.as_deref().is_none_or(is_for_any)
+    }
+
+    fn await_presence(&mut self, index: usize) {
+        if let Some(resource) = self.resources.get_mut(index) {
+            resource.delivery_mode = DeliveryMode::AwaitingPresence;
+        }
+    }
+
+    /// Keeps later messages behind a new entry, for each client whose first presence is still expected.
+    fn await_first_presences(&mut self, id: LogId, effects: &Effects) {
+        for index in 0..self.resources.len() {
+            let is_new = |resource: &Resource| {
+                resource.presence.is_none() && UserTimer::InitialPresence(resource.attachment).is_set(effects)
+            };
+            if self.resources.get(index).is_some_and(is_new)
+                && !self.is_for(id, index)
+                && self.inbox.waiting.get(&id).is_some_and(|waiting| self.comes_with_presence(waiting, index))
+            {
+                self.await_presence(index);
+            }
         }
     }
 
@@ -388,12 +413,13 @@ impl User {
     /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
-        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(resource) = self.resources.get(index) else { return };
         let queried = match resource.delivery_mode {
             DeliveryMode::CatchingUp(queried) => queried,
             DeliveryMode::Silent | DeliveryMode::AwaitingPresence | DeliveryMode::Live => None,
         };
-        let is_outdated = queried.is_some_and(|first| self.is_page_outdated(first, index));
+        let is_outdated = resource.delivery_mode == DeliveryMode::AwaitingPresence
+            || queried.is_some_and(|first| self.is_page_outdated(first, index));
         let rows = if is_outdated { None } else { rows };
         for row in rows.into_iter().flatten() {
             if self.resources.get(index).is_none_or(|resource| resource.is_behind(&self.hosts.limits)) {

@@ -73,7 +73,11 @@ fn presence_during_a_query_keeps_message_order() {
     scenario.loses_connection(LAPTOP);
     scenario.connects(LAPTOP);
     scenario.with_slow_queries(
-        |scenario| scenario.enables_sm(LAPTOP, true),
+        |scenario| {
+            scenario.enables_sm(LAPTOP, true);
+            // The wait for its presence ends.
+            scenario.advance_time(3);
+        },
         |scenario| scenario.sends(LAPTOP, "<presence/>"),
     );
     assert_eq!(bodies(&mut scenario, LAPTOP), ["first", "second", "third"]);
