@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::messages::{conversation, may_duplicate};
+use super::messages::{conversation, is_second_copy, may_duplicate};
 use super::{CheckFindings, InvariantCheck};
 use crate::chaos::history::{
     ArchiveOwner, ArchiveSnapshot, HostingSite, ITEMS_READ, MessageArrival, MessageDestination, RunHistory,
@@ -62,7 +62,7 @@ fn check_entries<'a>(
         findings.expect_once(!known.is_empty(), is_permitted, *number, || {
             format!("the archive of {name} has it twice")
         });
-        if known.is_empty() {
+        if known.is_empty() && !is_second_copy(history, message, site) {
             let other = latest.insert(conversation(message), *number).unwrap_or(0);
             let what = || {
                 format!(

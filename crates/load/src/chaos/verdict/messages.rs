@@ -103,18 +103,20 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
             let is_permitted = || may_duplicate(history, message, site, arrival.at);
             findings.expect_once(is_duplicated, is_permitted, number, || format!("{jid} got it twice"));
 
-            // Messages that were pending for an earlier stream may arrive after newer ones, because the archive shows
-            // their order. No archive has notifications.
+            // No archive has notifications, so they keep their order across the streams of a device.
             let (latest, reader, is_order_checked) =
                 if let (MessageDestination::Node(_), HostingSite::Cluster) = (message.to, site) {
                     let is_first = earlier.iter().all(|earlier| history.device_of(earlier.stream) != device);
                     (&mut latest_of_device, device, is_first)
                 } else {
-                    let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
                     let is_first = earlier.iter().all(|earlier| earlier.stream != arrival.stream);
-                    (&mut latest, arrival.stream, is_first && ready.is_some_and(|ready| ready < message.sent))
+                    (
+                        &mut latest,
+                        arrival.stream,
+                        is_first && has_position(history, message, arrival, earlier),
+                    )
                 };
-            if is_order_checked && !is_in_room_twice(message) {
+            if is_order_checked && !is_in_room_twice(message) && !is_second_copy(history, message, site) {
                 let before = latest.insert((reader, conversation(message)), (arrival.order, number));
                 let (order, other) = before.unwrap_or_default();
                 let what =
@@ -123,6 +125,32 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
             }
         }
     }
+}
+
+/// Returns whether a message has a fixed position on the stream of this arrival. One that was sent before the stream
+/// was ready has one if it is a stored chat of the cluster. It has none if the account's clients got it before: a
+/// repeat may follow newer messages.
+fn has_position(
+    history: &RunHistory,
+    message: &TrackedMessage,
+    arrival: &MessageArrival,
+    earlier: &[MessageArrival],
+) -> bool {
+    let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
+    if ready.is_some_and(|ready| ready < message.sent) {
+        return true;
+    }
+    let account = history.account_of(arrival.stream);
+    matches!(message.to, MessageDestination::Chat(_))
+        && history.topology.account_site(account) == HostingSite::Cluster
+        && earlier.iter().all(|earlier| history.account_of(earlier.stream) != account)
+}
+
+/// Returns whether the message was refused, and may have been accepted when a server retransmitted it. That copy
+/// follows the messages that were accepted in between.
+pub(super) fn is_second_copy(history: &RunHistory, message: &TrackedMessage, end: HostingSite) -> bool {
+    !matches!(message.to, MessageDestination::Chat(_))
+        && message.errors.last().is_some_and(|error| may_duplicate(history, message, end, error.at))
 }
 
 /// Returns whether a room's message arrived with two archive ids. It then has no single position, and an occupant may
@@ -145,8 +173,7 @@ fn check_errors(history: &RunHistory, number: usize, message: &TrackedMessage, f
     };
     // A message that may be duplicated in transit has an outcome for each copy.
     let may_be_duplicated = may_duplicate(history, message, recipient, last.at);
-    let holds = !is_delivered(history, message)
-        || (may_be_duplicated && !matches!(message.to, MessageDestination::Chat(_)));
+    let holds = !is_delivered(history, message) || is_second_copy(history, message, recipient);
     let what = || format!("it was delivered, and its sender got the error {}", last.condition);
     findings.expect(InvariantCheck::DeliveredAndRefused, holds, Some(number), what);
     let what = || format!("its sender got the error {}, and nothing had failed", last.condition);

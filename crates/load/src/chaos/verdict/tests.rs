@@ -363,6 +363,41 @@ fn offline_notifications_keep_their_order() {
 }
 
 #[test]
+fn stored_chats_reach_a_new_login_in_order() {
+    for (order, is_wrong) in [([0, 1, 2], false), ([1, 0, 2], true)] {
+        let mut history = valid_history();
+        let stream = history.begin_stream(BOB_PHONE, 25);
+        for message in order.map(|index| CHAT + index) {
+            miss(&mut history, message, BOB_LAPTOP);
+            miss(&mut history, message, BOB_PHONE);
+            arrive(&mut history, message, stream);
+        }
+        let failed = failed(&history, &VerdictThresholds::default());
+        assert_eq!(failed.contains(&InvariantCheck::OutOfOrder), is_wrong, "{order:?}");
+    }
+}
+
+/// Seed 123081: a private message from another server is refused, and its retransmission is accepted.
+#[test]
+fn second_copy_of_a_refused_private_message_is_not_out_of_order() {
+    for is_refused in [false, true] {
+        let mut history = valid_history();
+        history.reconnections = Some(vec![20]);
+        for message in &mut history.messages[INCOMING..INCOMING + 3] {
+            message.to = MessageDestination::Occupant { room: 0, device: BOB_LAPTOP };
+        }
+        let entries = &mut history.archives[BOB].entries;
+        let first = entries.iter().position(|(number, _)| *number == INCOMING).unwrap();
+        entries[first..].rotate_left(1);
+        if is_refused {
+            reject(&mut history, INCOMING);
+        }
+        let failed = failed(&history, &VerdictThresholds::default());
+        assert_eq!(failed.contains(&InvariantCheck::OutOfOrder), !is_refused);
+    }
+}
+
+#[test]
 fn node_has_each_publication_once_and_in_order() {
     for (items, expected) in [
         (&[0, 1, 2][..], &[][..]),
