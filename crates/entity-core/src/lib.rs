@@ -61,6 +61,7 @@ pub mod archive;
 pub mod delivery;
 pub mod directory;
 mod domains;
+pub mod footprint;
 pub mod groups;
 pub mod hosts;
 mod interface_version;

@@ -119,7 +119,7 @@ pub(crate) struct PendingIqs {
     lock_queue: VecDeque<(RequestOrigin, Stanza, ExclusiveHandler)>,
     /// Requests of operators that have no response yet, each with its recipient.
     operator_requests: Vec<(RequestId, Option<Jid>)>,
-    /// The last number that a request of a component got.
+    /// The last number that a request got.
     last: u64,
 }
 
@@ -144,7 +144,7 @@ impl fmt::Debug for PendingIqs {
 }
 
 impl PendingIqs {
-    /// A number that no other request of a component gets.
+    /// A number that no other request to this user gets.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.last += 1;
         self.last

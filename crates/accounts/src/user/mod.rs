@@ -257,7 +257,7 @@ impl Entity for User {
     }
 
     fn retire(&mut self, now: Now, _: RetireReason, effects: &mut Effects) {
-        while self.stop_waiting_for_others() && !self.parked.is_empty() {
+        while self.stop_waiting_for_others() && (!self.parked.is_empty() || self.has_parked_input()) {
             self.finish_event(now, effects);
         }
         self.release_backpressure(now, effects);
@@ -309,8 +309,14 @@ impl User {
 
     /// Does the work that an event may have made due.
     fn finish_event(&mut self, now: Now, effects: &mut Effects) {
-        if !self.parked.is_empty() && self.reattach.is_none() {
-            self.unpark(now, effects);
+        while self.reattach.is_none() {
+            if !self.parked.is_empty() {
+                self.unpark(now, effects);
+            }
+            // A parked stream may have waited for that input.
+            if !self.resume_input(now, effects) {
+                break;
+            }
         }
         self.end_sessions_if_closed(now, effects);
         self.respond_to_room_pings(effects);

@@ -73,7 +73,7 @@ impl User {
             resource.unconfirmed.0 += 1;
             resource.unconfirmed.1 += stanza.size();
             is_immediate |= stanza.kind() != StanzaKind::Message;
-            self.handle_in_order(now, index, stanza, effects);
+            self.handle_in_order(now, index, number, stanza, effects);
             if self.is_held_back(attachment, number) {
                 let rest = FromSession::Inbound { attachment, first: number + 1, stanzas: stanzas.collect() };
                 self.parked.append_for_client(attachment, [rest]);
@@ -114,7 +114,7 @@ impl User {
         {
             resource.unconfirmed = (0, 0);
             let attachment = resource.attachment;
-            let inbound = resource.handled;
+            let inbound = resource.confirmable();
             if let Some(session) = resource.session {
                 effects.send_to_session(session, ToSession::Confirmed { attachment, inbound });
             }

@@ -21,6 +21,8 @@ pub(crate) enum UserTimer {
     Pace,
     /// Ends the wait for stanzas that got no response.
     Order,
+    /// Ends the wait of a client's parked input.
+    ParkedInput,
     /// Ends the wait of a room's stanzas behind a parked private message.
     RoomHold,
     /// Removes settled entries of received messages from the log.
@@ -78,6 +80,7 @@ impl UserTimer {
             Self::Pace => 20,
             Self::Order => 27,
             Self::RoomHold => 28,
+            Self::ParkedInput => 29,
             Self::SettleReceived => 1,
             Self::Reattach => 2,
             Self::OnlineCleanup => 3,
@@ -102,6 +105,7 @@ impl UserTimer {
             20 => Self::Pace,
             27 => Self::Order,
             28 => Self::RoomHold,
+            29 => Self::ParkedInput,
             1 => Self::SettleReceived,
             2 => Self::Reattach,
             3 => Self::OnlineCleanup,
@@ -132,6 +136,7 @@ impl User {
             UserTimer::Retry => self.delivery.on_retry_timer(now, effects),
             UserTimer::Pace => self.release_backpressure(now, effects),
             UserTimer::Order => self.on_order_timer(now, effects),
+            UserTimer::ParkedInput => self.expire_input(now, effects),
             // Parked stanzas are checked after each event.
             UserTimer::RoomHold => {}
             UserTimer::SettleReceived => self.settle_received(now, effects),

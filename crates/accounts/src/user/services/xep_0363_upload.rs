@@ -71,14 +71,10 @@ fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
              administrator.";
         return Err(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text));
     }
-    let number = match user.client_of(request) {
-        // The number is unique: `handled` differs for each stanza of a stream, and `attachment` for each stream of
-        // the account.
-        Some(resource) => resource.attachment << 32 | (resource.handled & u64::from(u32::MAX)),
-        // The request comes from a component, for itself or in a user's name (XEP-0356). Bridges upload pictures in
-        // this way.
-        None => user.pending_iqs.next_number(),
-    };
+    // The number is unique: the count starts again only with a new user, and so with new attachments. A component has
+    // none. Bridges upload pictures for themselves, or in a user's name (XEP-0356).
+    let attachment = user.client_of(request).map_or(0, |resource| resource.attachment);
+    let number = attachment << 32 | (user.pending_iqs.next_number() & u64::from(u32::MAX));
     let slot = UploadSlot {
         account: request.from.to_bare().as_str().to_owned(),
         bytes,

@@ -50,7 +50,9 @@ impl User {
             }
             FromSession::AckRequest { attachment } => {
                 let Some(index) = self.find_attached(session, attachment, effects) else { return };
-                self.send_ack(now, index, effects);
+                if self.resources.get_mut(index).is_some_and(|resource| !resource.park_ack_request(effects)) {
+                    self.send_ack(now, index, effects);
+                }
             }
             FromSession::Acknowledged { attachment, h } => {
                 let Some(index) = self.find_attached(session, attachment, effects) else { return };
@@ -221,11 +223,11 @@ impl User {
     }
 
     /// `<r/>`: the number in `<a/>` must be stored first, even if the last stanzas left no entry in the log.
-    fn send_ack(&mut self, now: Now, index: usize, effects: &mut Effects) {
+    pub(crate) fn send_ack(&mut self, now: Now, index: usize, effects: &mut Effects) {
         self.persist_handled(now, index, effects);
         let Some(resource) = self.resources.get(index) else { return };
         let attachment = resource.attachment;
-        let inbound = resource.handled;
+        let inbound = resource.confirmable();
         if let Some(session) = resource.session {
             effects.send_to_session(session, ToSession::AckResponse { attachment, inbound });
         }

@@ -1,6 +1,7 @@
 //! Handles the unconfirmed stanzas of a session after its user was lost.
 
 use crate::user::User;
+use crate::user::stream_order::is_transient;
 use stentor_engine::{Effects, FromSession, Now, UnconfirmedStanza};
 use stentor_xmpp::{PresenceType, StanzaKind};
 
@@ -33,10 +34,10 @@ impl User {
             match copy {
                 UnconfirmedStanza::HandledLocally(Some(response)) => self.reply(index, &response, effects),
                 UnconfirmedStanza::HandledLocally(None) => {}
-                UnconfirmedStanza::Stanza(stanza) if is_new => {
-                    self.handle_in_order(now, index, stanza, effects)
+                UnconfirmedStanza::Stanza(stanza) if is_new || is_transient(&stanza) => {
+                    self.handle_in_order(now, index, number, stanza, effects)
                 }
-                // It cannot be parked, because the count of handled stanzas never decreases.
+                // It cannot park its stream, because the count of handled stanzas never decreases.
                 UnconfirmedStanza::Stanza(stanza) if stanza.kind() != StanzaKind::Message => {
                     self.on_client_stanza(now, index, stanza, effects);
                 }

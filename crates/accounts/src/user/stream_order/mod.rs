@@ -1,7 +1,8 @@
 //! In-order processing of a client's stanzas (RFC 6120 10.1). `docs/decisions/0050-stanza-order.md` gives the reasons.
 //!
-//! A request is *in flight* until its response is sent to the client. A later stanza that [depends](footprint) on it is
-//! parked, with the rest of its stream. All other stanzas pass, so independent requests still run concurrently.
+//! A request is *in flight* until its response is sent to the client. A later stanza that
+//! [depends](stentor_entity_core::footprint) on it is [parked](parked_input). All other stanzas pass, so independent
+//! requests still run concurrently.
 //!
 //! Presence has no response. If a stanza depends on it, the account pings the recipient, and waits for that response.
 //! Presence that starts the delivery of offline messages is in flight until all are sent, or the client is behind.
@@ -9,32 +10,35 @@
 //!
 //! After a timeout, nothing waits for that recipient until it responds again, or another timeout period has passed.
 
-mod footprint;
+mod parked_input;
 mod room_messages;
 
 use super::User;
 use super::sessions::DeliveryMode;
 use super::timer::UserTimer;
 use crate::user::Resource;
-use footprint::{Access, Footprint, Scope};
+pub(crate) use parked_input::is_transient;
+use parked_input::{PARKED_LIMITS, ParkedInput, StreamWait};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, EntityKey, Now};
+use stentor_entity_core::footprint::{Access, Footprint, Scope};
+use stentor_entity_core::state::WaitQueue;
 use stentor_entity_core::state::lazy_box::{ConstEmpty, LazyBox};
+use stentor_entity_core::timeouts;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
 
-/// Milliseconds after which nothing waits for a stanza any more. A request or its response can be lost with a member of
-/// the cluster. A takeover is finished sooner.
-const RESPONSE_TIMEOUT: u64 = 10_000;
 /// The stanzas of one client that can be in flight. Its next stanza then waits for a response.
 const IN_FLIGHT_MAX: usize = 1_024;
 
 /// The stanzas of one client that are not finished, the oldest first.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct InFlightStanzas {
     stanzas: VecDeque<InFlightStanza>,
-    /// The footprint of the stanza that is parked behind them.
-    parked: Option<Footprint>,
+    /// The input that is parked behind them, and counts as handled.
+    parked: WaitQueue<ParkedInput>,
+    /// Set while the rest of the stream is parked too.
+    stream_wait: Option<StreamWait>,
     /// The stanzas that have just timed out, each with a new deadline. Until then, their scopes are not tracked.
     timed_out: Vec<InFlightStanza>,
     /// The last room that the client has created, until it accepts a configuration or leaves.
@@ -42,8 +46,13 @@ pub(crate) struct InFlightStanzas {
 }
 
 impl ConstEmpty for InFlightStanzas {
-    const EMPTY: &'static Self =
-        &Self { stanzas: VecDeque::new(), parked: None, timed_out: Vec::new(), locked_room: None };
+    const EMPTY: &'static Self = &Self::new();
+}
+
+impl Default for InFlightStanzas {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -51,10 +60,20 @@ struct InFlightStanza {
     footprint: Footprint,
     /// The address from which the response comes.
     recipient: Jid,
-    /// The id of the response. `None` for presence, until its recipient is pinged.
-    id: Option<Box<str>>,
+    end: InFlightEnd,
     /// When it times out, on the monotonic clock.
     deadline: u64,
+}
+
+/// What finishes a stanza in flight.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum InFlightEnd {
+    /// The response with this id.
+    Response(Box<str>),
+    /// It has no response. If a later stanza depends on it, its recipient is pinged.
+    Ping,
+    /// The account sees the end itself: offline messages are sent, or a room has confirmed messages.
+    Observed,
 }
 
 impl InFlightStanza {
@@ -64,9 +83,14 @@ impl InFlightStanza {
 }
 
 impl InFlightStanzas {
-    /// True if the parked stanza has to wait longer.
-    fn is_blocking(&self) -> bool {
-        self.parked.as_ref().is_some_and(|parked| self.blocks(parked))
+    const fn new() -> Self {
+        Self {
+            stanzas: VecDeque::new(),
+            parked: WaitQueue::new(&PARKED_LIMITS),
+            stream_wait: None,
+            timed_out: Vec::new(),
+            locked_room: None,
+        }
     }
 
     /// Adds a stanza, unless its recipient has just timed out.
@@ -81,7 +105,7 @@ impl InFlightStanzas {
     }
 
     /// Removes the stanzas whose deadline has passed. If one had no response, later ones of its scope go with it.
-    fn expire(&mut self, now: Now) {
+    fn expire(&mut self, now: Now, effects: &mut Effects) {
         // While one room is awaited, others stay timed out. Otherwise two rooms could take turns for ever.
         let awaits_room = self.stanzas.iter().any(InFlightStanza::is_room_messages);
         self.timed_out
@@ -89,12 +113,18 @@ impl InFlightStanzas {
         let (expired, pending): (VecDeque<_>, VecDeque<_>) =
             self.stanzas.drain(..).partition(|stanza| stanza.deadline <= now.monotonic);
         for stanza in expired {
-            // Presence expects no response until it is pinged.
-            if stanza.id.is_some()
-                && stanza.footprint.scope.is_other_entity()
-                && !self.has_timed_out(&stanza.footprint.scope)
-            {
-                self.timed_out.push(InFlightStanza { deadline: now.monotonic + RESPONSE_TIMEOUT, ..stanza });
+            if stanza.end == InFlightEnd::Ping {
+                continue;
+            }
+            if !self.parked.is_empty() || self.stream_wait.is_some() {
+                effects.limit_reached(format!(
+                    "A client's stanzas have stopped waiting for an earlier one to {}, which was not finished in time.",
+                    stanza.recipient
+                ));
+            }
+            if stanza.footprint.scope.is_other_entity() && !self.has_timed_out(&stanza.footprint.scope) {
+                self.timed_out
+                    .push(InFlightStanza { deadline: now.monotonic + timeouts::RESPONSE, ..stanza });
             }
         }
         for stanza in pending {
@@ -103,7 +133,10 @@ impl InFlightStanzas {
     }
 
     fn is_empty(&self) -> bool {
-        self.stanzas.is_empty() && self.timed_out.is_empty() && self.locked_room.is_none()
+        self.stanzas.is_empty()
+            && self.parked.is_empty()
+            && self.timed_out.is_empty()
+            && self.locked_room.is_none()
     }
 
     /// Records that the client has created a room. Its first message there would unlock the room, and so list it.
@@ -152,43 +185,42 @@ impl Resource {
 }
 
 impl User {
-    /// Handles the next stanza of the resource at `index`, or parks it behind one that it depends on.
-    pub(super) fn handle_in_order(&mut self, now: Now, index: usize, stanza: Stanza, effects: &mut Effects) {
-        let Some(resource) = self.resources.get(index) else { return };
-        if stanza.kind() == StanzaKind::Message && resource.in_flight.is_empty() {
-            return self.on_client_stanza(now, index, stanza, effects);
-        }
-        let footprint = Footprint::of(&stanza, &self.key, &self.hosts);
-        if let Some(footprint) = &footprint {
-            self.track_messages_before(now, index, &stanza, footprint);
-        }
-        let Some(resource) = self.resources.get(index) else { return };
-        match footprint {
-            Some(footprint) if resource.in_flight.blocks(&footprint) => {
-                let stanza = stanza.with_from(resource.jid.to_jid());
-                self.ping_recipients(now, index, &footprint, effects);
-                self.park_behind_in_flight(now, index, stanza, footprint, effects);
+    /// Returns true if a stanza of the resource at `index` has to wait for one in flight, and makes sure that this ends.
+    fn must_wait(
+        &mut self,
+        now: Now,
+        index: usize,
+        stanza: &Stanza,
+        footprint: &Footprint,
+        effects: &mut Effects,
+    ) -> bool {
+        let is_blocked = |user: &Self| {
+            user.resources.get(index).is_some_and(|resource| resource.in_flight.blocks(footprint))
+        };
+        if !is_blocked(self) {
+            self.track_messages_before(now, index, stanza, footprint);
+            if !is_blocked(self) {
+                return false;
             }
-            Some(footprint) => {
-                self.track(now, index, &stanza, footprint, effects);
-                self.on_client_stanza(now, index, stanza, effects);
-            }
-            None => self.on_client_stanza(now, index, stanza, effects),
         }
+        self.ping_recipients(now, index, footprint, effects);
+        self.set_order_timer(now, effects);
+        true
     }
 
-    fn park_behind_in_flight(
+    /// Handles a stanza whose turn has come.
+    fn start(
         &mut self,
         now: Now,
         index: usize,
         stanza: Stanza,
-        footprint: Footprint,
+        footprint: Option<Footprint>,
         effects: &mut Effects,
     ) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.in_flight.parked = Some(footprint);
-        self.park(index, stanza);
-        self.set_order_timer(now, effects);
+        if let Some(footprint) = footprint {
+            self.track(now, index, &stanza, footprint, effects);
+        }
+        self.on_client_stanza(now, index, stanza, effects);
     }
 
     /// Pings the recipients of the presence on which the `later` stanza depends. Any response shows that the presence
@@ -198,9 +230,9 @@ impl User {
         let id = format!("order-{}", resource.attachment);
         let is_full = resource.in_flight.stanzas.len() >= IN_FLIGHT_MAX;
         for earlier in &mut resource.in_flight.stanzas {
-            if earlier.id.is_none() && (is_full || later.depends_on(&earlier.footprint)) {
-                earlier.id = Some(id.as_str().into());
-                earlier.deadline = now.monotonic + RESPONSE_TIMEOUT;
+            if earlier.end == InFlightEnd::Ping && (is_full || later.depends_on(&earlier.footprint)) {
+                earlier.end = InFlightEnd::Response(id.as_str().into());
+                earlier.deadline = now.monotonic + timeouts::RESPONSE;
                 let ping = Stanza::iq(IqType::Get, &id).with(&ElementBuilder::new("ping", ns::PING).build());
                 self.hosts.send(ping.with_from(&self.jid).with_to(earlier.recipient.clone()), effects);
             }
@@ -217,9 +249,6 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        if resource.in_flight.parked.is_some() {
-            resource.in_flight.parked = None;
-        }
         if let Scope::Roster(Some(contact)) = &footprint.scope {
             let contact = contact.to_jid();
             return self.track_presence(now, index, &contact, footprint, effects);
@@ -253,8 +282,8 @@ impl User {
             (StanzaKind::Iq, to) => resource.in_flight.push(InFlightStanza {
                 footprint,
                 recipient: to.cloned().unwrap_or_else(|| self.jid.to_jid()),
-                id: Some(stanza.id().unwrap_or_default().into()),
-                deadline: now.monotonic + RESPONSE_TIMEOUT,
+                end: InFlightEnd::Response(stanza.id().unwrap_or_default().into()),
+                deadline: now.monotonic + timeouts::RESPONSE,
             }),
             (StanzaKind::Presence, None) | (StanzaKind::Message, _) => {}
         }
@@ -277,12 +306,12 @@ impl User {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let recipient = to.to_bare().to_jid();
         resource.in_flight.stanzas.retain(|earlier| {
-            earlier.id.is_some()
+            earlier.end != InFlightEnd::Ping
                 || earlier.recipient != recipient
                 || earlier.footprint.scope != footprint.scope
         });
-        let deadline = now.monotonic + RESPONSE_TIMEOUT;
-        resource.in_flight.push(InFlightStanza { footprint, recipient, id: None, deadline });
+        let deadline = now.monotonic + timeouts::RESPONSE;
+        resource.in_flight.push(InFlightStanza { footprint, recipient, end: InFlightEnd::Ping, deadline });
         self.set_order_timer(now, effects);
     }
 
@@ -293,9 +322,8 @@ impl User {
             resource.in_flight.push(InFlightStanza {
                 footprint: Footprint::deferred(Scope::OfflineMessages, Access::Write),
                 recipient: self.jid.to_jid(),
-                // With an id, it is never pinged.
-                id: Some("offline-messages".into()),
-                deadline: now.monotonic + RESPONSE_TIMEOUT,
+                end: InFlightEnd::Observed,
+                deadline: now.monotonic + timeouts::RESPONSE,
             });
         }
     }
@@ -325,9 +353,10 @@ impl User {
     ) {
         let recipient = recipient.map_or(self.jid.as_str(), Jid::bare);
         let name = sender.and_then(Jid::resource);
-        let id = Some(id.unwrap_or_default());
-        let is_match =
-            |stanza: &InFlightStanza| stanza.id.as_deref() == id && stanza.recipient.bare() == recipient;
+        let is_match = |stanza: &InFlightStanza| {
+            matches!(&stanza.end, InFlightEnd::Response(awaited) if **awaited == *id.unwrap_or_default())
+                && stanza.recipient.bare() == recipient
+        };
         for resource in &mut self.resources {
             if !resource.in_flight.timed_out.is_empty() {
                 resource.in_flight.timed_out.retain(|stanza| stanza.recipient.bare() != recipient);
@@ -340,13 +369,6 @@ impl User {
                 resource.shrink_in_flight();
             }
         }
-    }
-
-    /// True while the parked stanza of this client depends on one that is in flight.
-    pub(super) fn waits_for_in_flight(&self, client: &Jid) -> bool {
-        self.resources
-            .iter()
-            .any(|resource| resource.in_flight.is_blocking() && resource.jid.as_str() == client.as_str())
     }
 
     /// Stops waiting for other entities, because a retiring user gets no responses. Returns whether it has waited.
@@ -369,7 +391,7 @@ impl User {
     pub(super) fn on_order_timer(&mut self, now: Now, effects: &mut Effects) {
         for resource in &mut self.resources {
             if !resource.in_flight.is_empty() {
-                resource.in_flight.expire(now);
+                resource.in_flight.expire(now, effects);
                 resource.shrink_in_flight();
             }
         }
@@ -387,7 +409,7 @@ impl User {
             .flat_map(|resource| resource.in_flight.stanzas.iter().chain(&resource.in_flight.timed_out));
         if let Some(deadline) = in_flight.map(|stanza| stanza.deadline).min() {
             // A stanza that is tracked later can have an earlier deadline than a room's messages.
-            let delay = deadline.saturating_sub(now.monotonic).min(RESPONSE_TIMEOUT);
+            let delay = deadline.saturating_sub(now.monotonic).min(timeouts::RESPONSE);
             // The extra second joins the timeouts of a burst.
             UserTimer::Order.set(delay + 1_000, effects);
         }

@@ -4,16 +4,14 @@
 //! would overtake that message. They wait for the room's confirmation instead. A message is only tracked once such a
 //! stanza follows it, so sending it costs nothing here.
 
-use super::InFlightStanza;
-use super::footprint::{Access, Footprint, Scope};
+use super::{InFlightEnd, InFlightStanza, StreamWait};
 use crate::user::User;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, Now};
 use stentor_entity_core::delivery::ReliableDelivery;
+use stentor_entity_core::footprint::{Access, Footprint, Scope};
+use stentor_entity_core::timeouts;
 use stentor_xmpp::{FullJid, PresenceType, Stanza, StanzaKind};
-
-/// Milliseconds without a confirmation after which the wait ends. This allows for several retransmissions.
-const CONFIRMATION_TIMEOUT: u64 = 30_000;
 
 /// The log id and the room of each message of this client that a room has neither accepted nor rejected.
 fn unconfirmed<'a>(
@@ -52,7 +50,7 @@ impl User {
         }
     }
 
-    /// Parks the end of the stream at `index`, if that would overtake a message. Returns whether it was parked.
+    /// Parks the end of the stream at `index`, if that would overtake a message or parked input. Returns whether it was parked.
     pub(crate) fn park_end_behind_messages(
         &mut self,
         now: Now,
@@ -62,10 +60,13 @@ impl User {
     ) -> bool {
         self.track_room_messages(now, index, None);
         let Some(resource) = self.resources.get_mut(index) else { return false };
-        if !resource.in_flight.stanzas.iter().any(InFlightStanza::is_room_messages) {
+        resource.in_flight.stream_wait = Some(if !resource.in_flight.parked.is_empty() {
+            StreamWait::ParkedInput
+        } else if resource.in_flight.stanzas.iter().any(InFlightStanza::is_room_messages) {
+            StreamWait::InFlight(Footprint::immediate(Scope::Unrelated, Access::Read))
+        } else {
             return false;
-        }
-        resource.in_flight.parked = Some(Footprint::immediate(Scope::Unrelated, Access::Read));
+        });
         self.park_end(index, resumable);
         self.set_order_timer(now, effects);
         true
@@ -104,7 +105,7 @@ impl User {
             } else if is_progress
                 && let Some(awaited) = resource.in_flight.stanzas.iter_mut().find(|stanza| is_awaited(stanza))
             {
-                awaited.deadline = now.monotonic + CONFIRMATION_TIMEOUT;
+                awaited.deadline = now.monotonic + timeouts::ROOM_CONFIRMATION;
             }
         }
     }
@@ -120,9 +121,8 @@ impl User {
                 resource.in_flight.push(InFlightStanza {
                     footprint,
                     recipient,
-                    // With an id, it is never pinged.
-                    id: Some("room-messages".into()),
-                    deadline: now.monotonic + CONFIRMATION_TIMEOUT,
+                    end: InFlightEnd::Observed,
+                    deadline: now.monotonic + timeouts::ROOM_CONFIRMATION,
                 });
             }
         }

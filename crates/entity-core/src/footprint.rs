@@ -1,9 +1,12 @@
-//! The data that a client's stanza reads or changes, and the resulting dependencies between stanzas.
+//! The data that a stanza reads or changes, and the resulting dependencies between the stanzas of one sender.
+//!
+//! An account keeps its clients' stanzas in order by these rules, and [`crate::InboundQueue`] those of other servers and
+//! components (`docs/decisions/0050-stanza-order.md`).
 
-use crate::user::contacts::SubscriptionType;
+use crate::node_model::{action_element, address};
+use crate::stanza::rfc_6121_subscriptions::changes_subscription;
+use crate::{Hosts, RouteTarget};
 use stentor_engine::EntityKey;
-use stentor_entity_core::node_model::{action_element, address};
-use stentor_entity_core::{Hosts, RouteTarget};
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaKind, ns};
 
 /// The namespaces of the requests that a room has finished before it handles its next stanza.
@@ -12,8 +15,8 @@ const IMMEDIATE_AT_ROOMS: &[&str] =
 
 /// The data that a stanza reads or changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// The sender's account or server, except for the roster and the block list. It names the [`subject`] of a request,
+pub enum Scope {
+    /// The sender's account or server, except for the roster and the block list. It names the subject of a request,
     /// if that is known. Otherwise the request can concern anything.
     Account(Option<Box<str>>),
     /// The roster and its subscriptions, which decide what the sender may read elsewhere. It names the contact whose
@@ -35,15 +38,17 @@ pub(super) enum Scope {
 
 impl Scope {
     /// True if the response has to come from another entity than the sender's account.
-    pub(super) fn is_other_entity(&self) -> bool {
+    pub fn is_other_entity(&self) -> bool {
         matches!(self, Self::Entity(_) | Self::RoomMessages(_) | Self::Directory(_) | Self::Roster(Some(_)))
     }
 }
 
 /// The kind of a stanza's access to its scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
+pub enum Access {
+    /// A request that changes nothing.
     Read,
+    /// Any other request, or presence.
     Write,
     /// A message. It changes its scope, and the sender's archive.
     Message,
@@ -55,8 +60,10 @@ pub(super) enum Access {
 
 /// The scope of a stanza, and its access to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Footprint {
+pub struct Footprint {
+    /// The data.
     pub scope: Scope,
+    /// What the stanza does with them.
     pub access: Access,
     /// True if its recipient may handle later stanzas first, because it waits for the store or for another entity.
     is_deferred: bool,
@@ -64,18 +71,19 @@ pub(super) struct Footprint {
 
 impl Footprint {
     /// The footprint of a stanza that its recipient finishes before the next one.
-    pub(super) fn immediate(scope: Scope, access: Access) -> Self {
+    pub fn immediate(scope: Scope, access: Access) -> Self {
         Self { scope, access, is_deferred: false }
     }
 
     /// The footprint of a stanza for which all later ones to its recipient have to wait.
-    pub(super) fn deferred(scope: Scope, access: Access) -> Self {
+    pub fn deferred(scope: Scope, access: Access) -> Self {
         Self { scope, access, is_deferred: true }
     }
 
-    /// The footprint of a stanza from a client of the account `sender`. `None` for the response to a request.
-    pub(super) fn of(stanza: &Stanza, sender: &EntityKey, hosts: &Hosts) -> Option<Self> {
+    /// The footprint of a stanza. `sender` is a client's account, or another domain. `None` for the response to a request.
+    pub fn of(stanza: &Stanza, sender: &EntityKey, hosts: &Hosts) -> Option<Self> {
         let recipient = match stanza.to().map(|to| (to, hosts.resolve(to))) {
+            Some((_, RouteTarget::Server)) if matches!(sender, EntityKey::Domain(_)) => Scope::Unrelated,
             None | Some((_, RouteTarget::Server)) => Scope::Account(None),
             Some((to, RouteTarget::Entity(key))) if to.is_bare() && key == *sender => Scope::Account(None),
             Some((_, RouteTarget::Entity(EntityKey::Domain(_)) | RouteTarget::Unroutable)) => {
@@ -105,7 +113,7 @@ impl Footprint {
 
     fn of_presence(presence: &Stanza, recipient: Scope) -> Self {
         match recipient {
-            _ if SubscriptionType::from_presence(presence.presence_type()).is_some() => {
+            _ if changes_subscription(presence.presence_type()) => {
                 Self::immediate(Scope::Roster(presence.to().map(Jid::to_bare)), Access::Write)
             }
             Scope::Entity(EntityKey::Room(_)) if presence.has_child("x", ns::MUC) => {
@@ -158,7 +166,7 @@ impl Footprint {
     }
 
     /// True if the result of either stanza could change, unless this one waits until the `earlier` one is finished.
-    pub(super) fn depends_on(&self, earlier: &Self) -> bool {
+    pub fn depends_on(&self, earlier: &Self) -> bool {
         use Scope::{
             Account, Blocklist, Directory, Entity, OfflineMessages, RoomMessages, Roster, Unrelated,
         };
@@ -166,7 +174,8 @@ impl Footprint {
             return false;
         }
         match (&earlier.scope, &self.scope) {
-            (RoomMessages(_), _) => true,
+            (RoomMessages(awaited), Entity(room)) if awaited == room => true,
+            (RoomMessages(_), _) => self.access != Access::Message,
             (Account(first), Account(second)) => first.is_none() || second.is_none() || first == second,
             (Account(first), _) if earlier.access == Access::Write => {
                 first.is_none() || self.access != Access::Read
@@ -201,6 +210,18 @@ impl Footprint {
             (Directory(first), Directory(second)) => first == second && earlier.access != self.access,
             _ => false,
         }
+    }
+
+    /// True if this `stanza` may overtake an earlier one that is parked. Only a message may, and only a stanza that has
+    /// another recipient.
+    pub fn may_pass(&self, stanza: &Stanza, parked: &Stanza, parked_footprint: Option<&Self>) -> bool {
+        let has_other_recipient = parked.to().is_some_and(|to| Some(to.bare()) != stanza.to().map(Jid::bare));
+        self.access == Access::Message
+            && match parked_footprint {
+                Some(Self { scope: Scope::Roster(_), access, .. }) => *access == Access::Read,
+                Some(earlier) => has_other_recipient && !self.depends_on(earlier),
+                None => has_other_recipient,
+            }
     }
 
     fn is_creation(&self) -> bool {
