@@ -97,6 +97,8 @@ pub struct Effects {
     pub(crate) is_background: bool,
     /// Requests that had been parked, and were handled in this event.
     pub(crate) resumed: Vec<Stanza>,
+    /// Requests whose commands get their reply with the response.
+    pub(crate) unanswered: Vec<(RequestId, Stanza)>,
     /// The wake-ups that the timers need, each with its delay and its token.
     pub(crate) wake_ups: Vec<(u64, u64)>,
     /// The shell lends its timers for the time of the event.
@@ -161,6 +163,16 @@ impl Effects {
     /// Replies to a command.
     pub fn reply(&mut self, request_id: RequestId, reply: CommandReply) {
         self.outgoing.push(OutgoingEffect::Reply(request_id, reply));
+    }
+
+    /// Asks the entity's wrapper to reply to a command once this request has its response.
+    pub fn reply_with_response(&mut self, request_id: RequestId, request: Stanza) {
+        self.unanswered.push((request_id, request));
+    }
+
+    /// Removes and returns the arguments of [`Effects::reply_with_response`].
+    pub fn take_unanswered(&mut self) -> Vec<(RequestId, Stanza)> {
+        std::mem::take(&mut self.unanswered)
     }
 
     /// Queries the store. The rows return as an event with `token`.

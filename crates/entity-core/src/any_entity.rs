@@ -1,6 +1,7 @@
 //! Entities without their kinds. The runtime, the simulator and the operations use entities only through the types
 //! here, so that a change to an entity's behaviour does not compile them again.
 
+use crate::delivery::RequestConfirmations;
 use crate::transfer::ExportStage;
 use crate::{Hosts, stored};
 use std::fmt;
@@ -25,7 +26,10 @@ pub struct EntityKinds {
 type CreateEntityFn = fn(EntityKey, Epoch, &Arc<Hosts>) -> (AnyEntity, Vec<StoreQuery>);
 
 /// An entity of any kind.
-pub struct AnyEntity(Box<dyn DynEntity>);
+pub struct AnyEntity {
+    inner: Box<dyn DynEntity>,
+    confirmations: RequestConfirmations,
+}
 
 impl AnyEntity {
     /// Creates an entity of the kind `E`, as [`Entity::new`] does.
@@ -34,7 +38,7 @@ impl AnyEntity {
         E: Entity<Context = Arc<Hosts>> + Send + fmt::Debug + 'static,
     {
         let (entity, queries) = E::new(key, epoch, hosts);
-        (Self(Box::new(entity)), queries)
+        (Self { inner: Box::new(entity), confirmations: RequestConfirmations::default() }, queries)
     }
 }
 
@@ -47,56 +51,65 @@ impl Entity for AnyEntity {
 
     fn on_loaded(&mut self, now: Now, mut query_result: Vec<QueryResult>, effects: &mut Effects) {
         stored::validate(&mut query_result, effects);
-        self.0.on_loaded(now, query_result, effects);
+        self.inner.on_loaded(now, query_result, effects);
     }
 
     fn handle(&mut self, now: Now, mut event: EntityEvent, effects: &mut Effects) {
         if let EntityEvent::Rows(_, rows) = &mut event {
             stored::validate(rows, effects);
         }
-        self.0.handle(now, event, effects);
+        if !matches!(event, EntityEvent::Timer(RequestConfirmations::TIMER)) {
+            self.inner.handle(now, event, effects);
+        }
+        self.confirmations.update(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
-        self.0.reconfigure(hosts);
+        self.inner.reconfigure(hosts);
     }
 
-    fn abandon(self, effects: &mut Effects) {
-        self.0.abandon_boxed(effects);
+    fn abandon(mut self, effects: &mut Effects) {
+        self.confirmations.confirm_all(effects);
+        self.inner.abandon_boxed(effects);
     }
 
-    fn hand_over(self, effects: &mut Effects) -> Vec<EntityEvent> {
-        self.0.hand_over_boxed(effects)
+    fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
+        let mut events = self.inner.hand_over_boxed(effects);
+        events.retain(|event| !self.confirmations.contains(event));
+        self.confirmations.confirm_all(effects);
+        events
     }
 
     fn retire(&mut self, now: Now, why: RetireReason, effects: &mut Effects) {
-        self.0.retire(now, why, effects);
+        self.inner.retire(now, why, effects);
+        self.confirmations.update(effects);
+        self.confirmations.confirm_all(effects);
     }
 
     fn is_draining(&self) -> bool {
-        self.0.is_draining()
+        self.inner.is_draining()
     }
 
     fn is_idle(&self) -> bool {
-        self.0.is_idle()
+        self.inner.is_idle() && self.confirmations.is_empty()
     }
 
     fn is_vacant(&self) -> bool {
-        self.0.is_vacant()
+        self.inner.is_vacant()
     }
 
     fn streams(&self) -> Vec<(Option<SessionKey>, SessionHandover)> {
-        self.0.streams()
+        self.inner.streams()
     }
 
     fn injected_bugs(&self) -> InjectedBugs {
-        self.0.injected_bugs()
+        self.inner.injected_bugs()
     }
 }
 
 impl fmt::Debug for AnyEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        self.inner.fmt(f)
     }
 }
 

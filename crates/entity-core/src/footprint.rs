@@ -195,6 +195,8 @@ impl Footprint {
             (Entity(EntityKey::User(_) | EntityKey::Node(_)), Roster(_)) => self.access == Access::Write,
             (Entity(first), Entity(second)) if first == second => match (earlier.access, self.access) {
                 _ if earlier.is_deferred => true,
+                // It goes through the service, and in a cluster that path can be the faster one.
+                _ if self.is_creation() => true,
                 (Access::Subscribe, later) => later != Access::Read,
                 // The account would take the room's error for earlier presence as the refusal of the join.
                 (earlier, Access::Join) => earlier != Access::Read,

@@ -28,14 +28,13 @@ impl User {
         delivery: InboundDelivery,
         effects: &mut Effects,
     ) {
-        if let Some(reply) = self.delivery.check_inbound(&delivery) {
-            return self.delivery.reply_to_stream(request_id, reply, effects);
+        if !self.delivery.begin_inbound(request_id, &delivery, effects) {
+            return;
         }
         let stanza = &delivery.stanza;
         if self.is_delegated_bounce(stanza) {
             self.delivery.store_bounce(now, &self.hosts, stanza.clone(), effects);
-            let reply = self.delivery.record_inbound(&delivery, effects);
-            return self.delivery.reply_to_stream(request_id, reply, effects);
+            return self.delivery.finish_inbound(request_id, delivery, effects);
         }
         let is_reliable = match stanza.kind() {
             StanzaKind::Message => self.should_store(stanza),
@@ -55,8 +54,7 @@ impl User {
             }
             ForwardOutcome::Accepted | ForwardOutcome::Rejected(_) | ForwardOutcome::Gap => {}
         }
-        let reply = self.delivery.record_inbound(&delivery, effects);
-        self.delivery.reply_to_stream(request_id, reply, effects);
+        self.delivery.finish_inbound(request_id, delivery, effects);
     }
 
     /// Sends an error to another server. That server forgets its message as soon as this one has handled it. So the

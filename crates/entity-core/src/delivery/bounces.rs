@@ -161,7 +161,12 @@ impl ReliableDelivery {
     }
 
     /// Replies to an inbound stream, once the host has stored all earlier bounces.
-    pub fn reply_to_stream(&mut self, request_id: RequestId, reply: CommandReply, effects: &mut Effects) {
+    pub(super) fn reply_to_stream(
+        &mut self,
+        request_id: RequestId,
+        reply: CommandReply,
+        effects: &mut Effects,
+    ) {
         match self.bounces.waiting.len() {
             0 => effects.reply(request_id, reply),
             WAITING_MAX.. => effects.reply(request_id, CommandReply::Failed),

@@ -1,24 +1,38 @@
 //! The stanzas of one stream from another server or a component, on their way to their recipients.
 //!
 //! The stream numbers its stanzas, and keeps each until its recipient has confirmed it. A stanza names the unconfirmed
-//! one before it, from the same domain to the same recipient. So the recipient detects duplicates and gaps
+//! one before it in its *chain*: from the same domain to the same recipient. So the recipient detects duplicates and gaps
 //! (`delivery/inbound_streams.rs`), and the stream may retransmit a stanza at any time. Timeouts only schedule retries.
+//!
+//! A stanza that [depends](crate::footprint) on an unconfirmed one of its sender is parked here. A recipient confirms a
+//! request [with its response](super::request_confirmations).
+//!
+//! Other senders do not wait for a slow one. If a script parks a stanza, the recipient declines the next sender's in
+//! that chain, which then continues in the next *substream*. To the recipient, each substream is a stream of its own.
 //!
 //! The server and the simulator both use this module. It reads no clock: `now` is in monotonic milliseconds.
 
+use crate::footprint::Footprint;
 use crate::stanza::rfc_6121_subscriptions::changes_subscription;
 use crate::stanza::xep_0334_hints;
-use crate::{Hosts, InboundRoute};
+use crate::{Hosts, InboundRoute, timeouts};
 use std::collections::VecDeque;
 use stentor_engine::{CommandReply, EntityKey, InboundDelivery};
 use stentor_xmpp::{Jid, Stanza, StanzaKind, ns};
 
-/// The maximum number of unconfirmed stanzas of one stream. Beyond that, the stream is not read.
-const PENDING_MAX: usize = 64;
+/// The stream is not read while it has this many unconfirmed stanzas that are not slow.
+const WINDOW: usize = 64;
+/// Milliseconds after which an unconfirmed stanza is slow.
+const SLOW_AFTER: u64 = 100;
+/// The most unconfirmed stanzas, and their bytes. Beyond that, the stream is not read, whoever has sent them.
+const PENDING_MAX: usize = 1_024;
+const PENDING_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The substreams of a stream. A recipient remembers twice as many streams.
+const SUBSTREAMS: u64 = 4;
+/// The reply of a recipient to a stanza that would have to wait for another sender's.
+pub(crate) const DECLINED: CommandReply = CommandReply::Exists;
 /// Milliseconds from a failure to the retry.
 const RETRY_DELAY: u64 = 500;
-/// Milliseconds after which a stanza without a response is retransmitted.
-const RESPONSE_TIMEOUT: u64 = 10_000;
 /// How often the response timeout doubles. Otherwise retries would fill the mailbox of a recipient that waits for the
 /// store.
 const DOUBLINGS_MAX: u32 = 5;
@@ -28,14 +42,24 @@ const FAILURES_MAX: u32 = 4;
 /// How often a room may reject a join request. The retries take half a minute, which covers a takeover.
 const JOIN_FAILURES_MAX: u32 = 60;
 
+/// True if the stream of this stanza has a further substream for it.
+pub(crate) fn has_next_substream(delivery: &InboundDelivery) -> bool {
+    delivery.stream % SUBSTREAMS < SUBSTREAMS - 1
+}
+
 /// The stanzas of one incoming stream, on their way to their recipients.
 #[derive(Debug)]
 pub struct InboundQueue {
+    /// The id of the first substream.
     stream: u64,
-    /// All stanzas up to this number are handled.
-    handled: u64,
-    /// The later ones. `None` stands for one that was handled before an earlier one.
-    pending: VecDeque<Option<PendingInbound>>,
+    received: u64,
+    /// The last number that a stanza got.
+    last_number: u64,
+    /// In the order of their positions.
+    pending: VecDeque<PendingInbound>,
+    bytes: usize,
+    /// The time of the last [`InboundQueue::dispatch`].
+    now: u64,
 }
 
 /// A stanza that the caller has to send, and the way to send it.
@@ -49,9 +73,24 @@ pub enum InboundDispatch {
 
 #[derive(Debug)]
 struct PendingInbound {
+    /// Its count in the stream, from 1.
+    position: u64,
     key: EntityKey,
     stanza: Stanza,
+    footprint: Option<Footprint>,
     method: DispatchMethod,
+    /// When it becomes slow. `None` before the first dispatch.
+    slow_at: Option<u64>,
+    /// The position of the stanza behind which it was parked.
+    parked_behind: Option<u64>,
+    substream: u64,
+    /// `None` until it is sent in its substream.
+    sent: Option<SentInbound>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct SentInbound {
+    number: u64,
     /// When it is sent next.
     due: u64,
     attempts: u32,
@@ -62,16 +101,47 @@ struct PendingInbound {
 enum DispatchMethod {
     Deliver,
     Relay,
-    /// Relayed when all stanzas before it are handled. For a peer without XEP-0198, the response is an acknowledgement.
+    /// Relayed when its sender's stanzas before it are handled.
     Ping,
+    /// A ping from a server or to one, which is relayed when all stanzas before it are handled. For a peer without
+    /// XEP-0198, the response is an acknowledgement.
+    ServerPing,
 }
 
 impl PendingInbound {
-    /// True if the two must stay in order.
-    fn is_ordered_with(&self, other: &Self) -> bool {
-        (self.method, other.method) == (DispatchMethod::Deliver, DispatchMethod::Deliver)
+    fn number(&self) -> Option<u64> {
+        self.sent.map(|sent| sent.number)
+    }
+
+    fn has_sender_of(&self, other: &Self) -> bool {
+        self.stanza.from().map(Jid::bare) == other.stanza.from().map(Jid::bare)
+    }
+
+    /// True if this one was sent in the chain of the other.
+    fn is_in_chain_of(&self, other: &Self) -> bool {
+        self.sent.is_some()
+            && self.substream == other.substream
             && self.key == other.key
             && self.stanza.from().map(Jid::domain) == other.stanza.from().map(Jid::domain)
+    }
+
+    /// True if this one must not be sent while the earlier one is in its present state.
+    fn waits_for(&self, earlier: &Self) -> bool {
+        match self.method {
+            DispatchMethod::Relay => return false,
+            DispatchMethod::ServerPing => return true,
+            DispatchMethod::Ping => return self.has_sender_of(earlier),
+            DispatchMethod::Deliver
+                if earlier.method == DispatchMethod::Deliver && self.has_sender_of(earlier) => {}
+            DispatchMethod::Deliver => return false,
+        }
+        let of_earlier = earlier.footprint.as_ref();
+        match (&self.footprint, earlier.sent) {
+            (Some(footprint), Some(_)) => of_earlier.is_some_and(|earlier| footprint.depends_on(earlier)),
+            (Some(footprint), None) => !footprint.may_pass(&self.stanza, &earlier.stanza, of_earlier),
+            // This is a response, and the sender's own request may wait for it.
+            (None, _) => false,
+        }
     }
 
     /// How often the stanza may be rejected, if it is not durable.
@@ -94,112 +164,115 @@ impl PendingInbound {
 impl InboundQueue {
     /// A stream without stanzas. `stream` must be random, since recipients remember it.
     pub fn new(stream: u64) -> Self {
-        Self { stream, handled: 0, pending: VecDeque::new() }
+        let stream = stream.wrapping_mul(SUBSTREAMS);
+        Self { stream, received: 0, last_number: 0, pending: VecDeque::new(), bytes: 0, now: 0 }
     }
 
     /// Queues the next stanza of the stream. The sender's domain is authenticated.
     pub fn push(&mut self, hosts: &Hosts, stanza: Stanza) {
+        self.received += 1;
         let is_ping = stanza.kind() == StanzaKind::Iq && stanza.has_child("ping", ns::PING);
+        let is_of_server =
+            [stanza.from(), stanza.to()].into_iter().flatten().any(|jid| jid.local().is_none());
+        let Some(sender) = stanza.from().map(|from| EntityKey::Domain(from.to_bare().to_domain())) else {
+            return;
+        };
         let (key, stanza, method) = match hosts.route_inbound(stanza) {
-            InboundRoute::Drop => {
-                self.skip();
-                return;
-            }
+            InboundRoute::Drop => return,
             InboundRoute::Deliver(key, stanza) => (key, stanza, DispatchMethod::Deliver),
             InboundRoute::Relay(key, stanza) => (key, stanza, DispatchMethod::Relay),
         };
-        let method = if is_ping { DispatchMethod::Ping } else { method };
-        self.pending.push_back(Some(PendingInbound {
+        let method = match is_ping {
+            true if is_of_server => DispatchMethod::ServerPing,
+            true => DispatchMethod::Ping,
+            false => method,
+        };
+        self.bytes += stanza.size();
+        self.pending.push_back(PendingInbound {
+            position: self.received,
             key,
+            footprint: Footprint::of(&stanza, &sender, hosts),
             stanza,
             method,
-            due: 0,
-            attempts: 0,
-            failures: 0,
-        }));
+            slow_at: None,
+            parked_behind: None,
+            substream: 0,
+            sent: None,
+        });
     }
 
     /// Counts a stanza that needs no recipient.
     pub fn skip(&mut self) {
-        self.pending.push_back(None);
-        self.advance();
+        self.received += 1;
     }
 
     /// Handles the reply to any attempt to deliver the stanza with this number. `reply` is `None` if the request was lost.
     pub fn on_reply(&mut self, now: u64, number: u64, reply: Option<&CommandReply>) {
-        let index = number.checked_sub(self.handled + 1).and_then(|index| usize::try_from(index).ok());
-        let Some(index) = index else { return };
-        let ordered = self.ordered_indices(index);
-        if reply == Some(&CommandReply::Done) {
-            // The earlier ones are handled too, even if their replies were lost.
-            for earlier in ordered.into_iter().filter(|other| *other <= index) {
-                self.complete(earlier);
-            }
-            self.advance();
+        let Some(answered) = self.pending.iter().find(|pending| pending.number() == Some(number)) else {
             return;
-        }
-        let is_rejected = reply.is_some() && ordered.first() == Some(&index);
-        for other in ordered {
-            if let Some(Some(pending)) = self.pending.get_mut(other) {
-                pending.due = pending.due.min(now + RETRY_DELAY);
-                pending.failures += u32::from(is_rejected);
+        };
+        // After a single attempt, it is certain that neither this stanza nor a later one is handled in this substream.
+        let changes_substream = reply == Some(&DECLINED)
+            && answered.substream < SUBSTREAMS - 1
+            && answered.sent.is_some_and(|sent| sent.attempts == 1);
+        let chain = self.pending.iter().enumerate().filter(|(_, other)| other.is_in_chain_of(answered));
+        let chain: Vec<(usize, u64)> =
+            chain.filter_map(|(index, other)| Some((index, other.number()?))).collect();
+        let is_rejected = reply.is_some() && chain.iter().all(|(_, other)| *other >= number);
+        for (index, other) in chain.into_iter().rev() {
+            let Some(pending) = self.pending.get_mut(index) else { continue };
+            if reply == Some(&CommandReply::Done) {
+                // The earlier ones are handled too, even if their replies were lost. A request may still lack its response.
+                if other == number || other < number && !pending.stanza.is_request() {
+                    self.remove(index);
+                }
+            } else if changes_substream {
+                if other >= number {
+                    pending.substream += 1;
+                    pending.sent = None;
+                }
+            } else if let Some(sent) = &mut pending.sent {
+                sent.due = sent.due.min(now + RETRY_DELAY);
+                sent.failures += u32::from(is_rejected);
             }
         }
     }
 
     /// Returns all stanzas that are due, in order. Call it after each of the other calls, and at `next_deadline`.
     pub fn dispatch(&mut self, now: u64) -> Vec<InboundDispatch> {
-        let mut all = Vec::new();
-        for index in 0..self.pending.len() {
-            let Some(Some(pending)) = self.pending.get(index) else { continue };
-            let mut before = self.pending.iter().take(index);
-            if pending.due > now
-                || pending.method == DispatchMethod::Ping && before.clone().any(Option::is_some)
-            {
-                continue;
+        self.now = now;
+        let mut due = Vec::new();
+        let mut index = 0;
+        while let Some(pending) = self.pending.get_mut(index) {
+            pending.slow_at.get_or_insert(now + SLOW_AFTER);
+            let is_due = match pending.sent {
+                Some(sent) => sent.due <= now,
+                None => self.begin(index),
+            };
+            let count = self.pending.len();
+            if is_due {
+                due.extend(self.send(index));
             }
-            let previous =
-                before.rposition(|other| other.as_ref().is_some_and(|other| other.is_ordered_with(pending)));
-            let is_given_up =
-                pending.failures >= pending.failures_max() && previous.is_none() && !pending.is_durable();
-            if pending.method != DispatchMethod::Deliver || is_given_up {
-                if let Some(pending) = self.complete(index) {
-                    all.push(InboundDispatch::Relay(pending.key, pending.stanza));
-                }
-                continue;
-            }
-            let number = |index: usize| self.handled + 1 + index as u64;
-            let stream = self.stream;
-            let previous = previous.map(number);
-            let number = number(index);
-            let Some(Some(pending)) = self.pending.get_mut(index) else { continue };
-            pending.due = now + (RESPONSE_TIMEOUT << pending.attempts.min(DOUBLINGS_MAX));
-            pending.attempts = pending.attempts.saturating_add(1);
-            let delivery = InboundDelivery { stream, number, previous, stanza: pending.stanza.clone() };
-            all.push(InboundDispatch::Deliver(pending.key.clone(), delivery));
+            index += usize::from(self.pending.len() == count);
         }
-        self.advance();
-        all
+        due.sort_by_key(|(number, _)| *number);
+        due.into_iter().map(|(_, dispatch)| dispatch).collect()
     }
 
-    /// The time of the next retransmission.
+    /// The time of the next retransmission, or the time from which the stream can be read again.
     pub fn next_deadline(&self) -> Option<u64> {
-        self.pending
-            .iter()
-            .flatten()
-            .filter(|pending| pending.method == DispatchMethod::Deliver)
-            .map(|pending| pending.due)
-            .min()
+        let retries = self.pending.iter().filter_map(|pending| Some(pending.sent?.due));
+        retries.chain(self.window_opens_at()).min()
     }
 
     /// The number of stanzas that the peer may forget.
     pub fn handled(&self) -> u64 {
-        self.handled
+        self.pending.front().map_or(self.received, |first| first.position - 1)
     }
 
     /// The number of stanzas that were received on the stream.
     pub fn received(&self) -> u64 {
-        self.handled + self.pending.len() as u64
+        self.received
     }
 
     /// True if all stanzas are handled.
@@ -209,25 +282,63 @@ impl InboundQueue {
 
     /// True if the stream must not be read at the moment.
     pub fn is_full(&self) -> bool {
-        self.pending.len() >= PENDING_MAX
+        self.window_opens_at().is_some()
+            || self.pending.len() >= PENDING_MAX
+            || self.bytes >= PENDING_BYTES_MAX
     }
 
-    /// The indices of the pending stanzas that must stay in order with the one at `index`, including `index` itself.
-    fn ordered_indices(&self, index: usize) -> Vec<usize> {
-        let Some(Some(pending)) = self.pending.get(index) else { return Vec::new() };
-        let is_ordered = |other: &Option<PendingInbound>| {
-            other.as_ref().is_some_and(|other| other.is_ordered_with(pending))
+    /// When the oldest stanza of a full window becomes slow.
+    fn window_opens_at(&self) -> Option<u64> {
+        let oldest = self.pending.get(self.pending.len().checked_sub(WINDOW)?)?;
+        Some(oldest.slow_at.unwrap_or(self.now + SLOW_AFTER)).filter(|at| *at > self.now)
+    }
+
+    /// Gives the stanza at `index` its substream and its number. Returns false if it is parked.
+    fn begin(&mut self, index: usize) -> bool {
+        let Some(pending) = self.pending.get(index) else { return false };
+        let known = pending.parked_behind.and_then(|position| {
+            self.pending.get(self.pending.binary_search_by_key(&position, |other| other.position).ok()?)
+        });
+        let earlier = self.pending.range(..index).rev();
+        let obstacle = known.into_iter().chain(earlier.clone()).find(|earlier| pending.waits_for(earlier));
+        let parked_behind = obstacle.map(|obstacle| obstacle.position);
+        let is_own = |other: &&PendingInbound| {
+            other.sent.is_some() && other.key == pending.key && other.has_sender_of(pending)
         };
-        self.pending.iter().enumerate().filter(|(_, other)| is_ordered(other)).map(|(at, _)| at).collect()
-    }
-
-    fn complete(&mut self, index: usize) -> Option<PendingInbound> {
-        self.pending.get_mut(index)?.take()
-    }
-
-    fn advance(&mut self) {
-        while self.pending.pop_front_if(|pending| pending.is_none()).is_some() {
-            self.handled += 1;
+        let substream =
+            if obstacle.is_some() { None } else { earlier.clone().find(is_own).map(|own| own.substream) };
+        let Some(pending) = self.pending.get_mut(index) else { return false };
+        pending.parked_behind = parked_behind;
+        if parked_behind.is_none() {
+            self.last_number += 1;
+            pending.substream = substream.unwrap_or(pending.substream);
+            pending.sent = Some(SentInbound { number: self.last_number, due: 0, attempts: 0, failures: 0 });
         }
+        parked_behind.is_none()
+    }
+
+    /// The next attempt for the stanza at `index`, with its number. A stanza that is relayed leaves the queue.
+    fn send(&mut self, index: usize) -> Option<(u64, InboundDispatch)> {
+        let pending = self.pending.get(index)?;
+        let SentInbound { number, attempts, failures, .. } = pending.sent?;
+        let chain = self.pending.iter().filter(|other| other.is_in_chain_of(pending));
+        let previous = chain.filter_map(PendingInbound::number).filter(|other| *other < number).max();
+        let is_given_up = failures >= pending.failures_max() && previous.is_none() && !pending.is_durable();
+        if pending.method != DispatchMethod::Deliver || is_given_up {
+            let PendingInbound { key, stanza, .. } = self.remove(index)?;
+            return Some((number, InboundDispatch::Relay(key, stanza)));
+        }
+        let pending = self.pending.get_mut(index)?;
+        let due = self.now + (timeouts::RESPONSE << attempts.min(DOUBLINGS_MAX));
+        pending.sent = Some(SentInbound { number, due, attempts: attempts.saturating_add(1), failures });
+        let stream = self.stream + pending.substream;
+        let delivery = InboundDelivery { stream, number, previous, stanza: pending.stanza.clone() };
+        Some((number, InboundDispatch::Deliver(pending.key.clone(), delivery)))
+    }
+
+    fn remove(&mut self, index: usize) -> Option<PendingInbound> {
+        let pending = self.pending.remove(index)?;
+        self.bytes -= pending.stanza.size();
+        Some(pending)
     }
 }

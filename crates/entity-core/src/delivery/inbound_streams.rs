@@ -8,7 +8,9 @@ use crate::lazy_box::ConstEmpty;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{CommandReply, Effects, InboundDelivery, InjectedBugs, StoreWrite};
+use stentor_engine::{
+    CommandReply, Effects, EntityKey, InboundDelivery, InjectedBugs, RequestId, StoreWrite,
+};
 use stentor_xmpp::Jid;
 
 /// Domains that are remembered. If the least recently active one is evicted and retries a stanza, that arrives twice.
@@ -61,9 +63,38 @@ impl ReliableDelivery {
         }
     }
 
-    /// The reply to a stanza that must not be handled, since it was handled before, or the one before it is missing.
-    /// If it is `None`, handle the stanza, and call [`ReliableDelivery::record_inbound`].
-    pub fn check_inbound(&self, delivery: &InboundDelivery) -> Option<CommandReply> {
+    /// Returns true if the entity has to handle this stanza, and then to call [`ReliableDelivery::finish_inbound`].
+    /// Otherwise the stream gets its reply: the stanza was handled before, or the one before it is missing.
+    pub fn begin_inbound(
+        &mut self,
+        request_id: RequestId,
+        delivery: &InboundDelivery,
+        effects: &mut Effects,
+    ) -> bool {
+        let Some(reply) = self.check_inbound(delivery) else { return true };
+        self.reply_to_stream(request_id, reply, effects);
+        false
+    }
+
+    /// Records a stanza that was handled with these effects, and confirms it to its stream.
+    pub fn finish_inbound(
+        &mut self,
+        request_id: RequestId,
+        delivery: InboundDelivery,
+        effects: &mut Effects,
+    ) {
+        self.record_inbound(&delivery, effects);
+        // A client responds to the requests for its full JID, and a host may pass its own on to a service.
+        let is_for_entity = delivery.stanza.to().is_some_and(Jid::is_bare)
+            && !matches!(&self.key, EntityKey::User(jid) if jid.local().is_none());
+        if delivery.stanza.is_request() && is_for_entity && self.bounces.is_empty() {
+            effects.reply_with_response(request_id, delivery.stanza);
+        } else {
+            self.reply_to_stream(request_id, CommandReply::Done, effects);
+        }
+    }
+
+    fn check_inbound(&self, delivery: &InboundDelivery) -> Option<CommandReply> {
         if self.injected_bugs.is_enabled(InjectedBugs::SKIP_THE_DEDUPE) {
             return None;
         }
@@ -76,8 +107,7 @@ impl ReliableDelivery {
         delivery.previous.is_some_and(|previous| previous > last).then_some(CommandReply::Failed)
     }
 
-    /// Records a stanza that was handled with these effects. Returns the reply to its stream.
-    pub fn record_inbound(&mut self, delivery: &InboundDelivery, effects: &mut Effects) -> CommandReply {
+    fn record_inbound(&mut self, delivery: &InboundDelivery, effects: &mut Effects) {
         let writes = effects.writes();
         let is_stored = !writes.is_empty() && !writes.contains(&StoreWrite::Erase);
         let InboundStreams { domains, count } = &mut *self.inbound_streams;
@@ -92,7 +122,7 @@ impl ReliableDelivery {
             }
             domains.insert(domain.into(), DomainStreams { v: 1, ..DomainStreams::default() });
         }
-        let Some(of_domain) = domains.get_mut(domain) else { return CommandReply::Done };
+        let Some(of_domain) = domains.get_mut(domain) else { return };
         *count += 1;
         of_domain.last_used = *count;
         of_domain.streams.retain(|(stream, _)| *stream != delivery.stream);
@@ -104,6 +134,5 @@ impl ReliableDelivery {
             of_domain.is_stored = true;
             effects.put(SEEN, domain, stored::encode(of_domain));
         }
-        CommandReply::Done
     }
 }

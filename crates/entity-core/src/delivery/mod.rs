@@ -20,14 +20,17 @@ mod ids;
 mod inbound_queue;
 mod inbound_streams;
 mod outbox;
+mod request_confirmations;
 mod unsettled;
 
 pub use dedup::{DedupKey, SENT, exchange_key};
 pub use forward_history::{SEEN, eviction_threshold};
 pub(crate) use ids::first_id_at;
 pub use ids::id_timestamp;
+pub(crate) use inbound_queue::{DECLINED, has_next_substream};
 pub use inbound_queue::{InboundDispatch, InboundQueue};
 pub use outbox::{OutgoingMessage, RETRY_TIMER, SettleUrgency, SettledEntry};
+pub(crate) use request_confirmations::RequestConfirmations;
 
 use crate::lazy_box::LazyBox;
 use bounces::DelegatedBounces;

@@ -7,6 +7,7 @@
 
 use super::FilterVerdict;
 use super::wait_queue::{ParkedRequest, refuse};
+use crate::delivery::{DECLINED, has_next_substream};
 use crate::lazy_box::{ConstEmpty, LazyBox};
 use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
@@ -61,7 +62,7 @@ impl ConstEmpty for ParkedStanzas {
 }
 
 /// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
-/// whoever has sent it. If it were declined, the whole stream would pause until its retransmission.
+/// whoever has sent it.
 fn is_next_in_stream(later: &EntityEvent, earlier: &EntityEvent) -> bool {
     matches!((later, earlier), (EntityEvent::Command(_, EntityCommand::Deliver(later)), EntityEvent::Command(_, EntityCommand::Deliver(earlier)))
         if (later.stream, later.previous) == (earlier.stream, Some(earlier.number)))
@@ -223,6 +224,13 @@ impl ParkedStanzas {
             return Some(event);
         };
         if queue.is_retransmission(&event) {
+            return None;
+        }
+        if let EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) = &event
+            && has_next_substream(delivery)
+            && delivery.stanza.from().is_some_and(|from| from.bare() != queue.from.bare())
+        {
+            effects.reply(*request_id, DECLINED);
             return None;
         }
         if queue.client.is_none() && (queue.is_full(hosts) || bytes > FOLLOWERS_BYTES_MAX) {

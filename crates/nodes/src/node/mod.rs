@@ -173,11 +173,11 @@ impl Entity for ServiceNode {
                 return;
             }
             EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
-                let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
+                let is_next = self.delivery.begin_inbound(request_id, &delivery, effects);
+                if is_next {
                     self.handle_stanza(now, &delivery.stanza, effects);
-                    self.delivery.record_inbound(&delivery, effects)
-                });
-                self.delivery.reply_to_stream(request_id, reply, effects);
+                    self.delivery.finish_inbound(request_id, delivery, effects);
+                }
             }
             EntityEvent::Command(request_id, EntityCommand::Flush) => {
                 effects.reply(request_id, CommandReply::Done)

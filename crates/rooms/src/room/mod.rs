@@ -348,17 +348,14 @@ impl Room {
         delivery: InboundDelivery,
         effects: &mut Effects,
     ) {
-        let reply = match self.delivery.check_inbound(&delivery) {
-            Some(reply) => reply,
-            None if self.handle_stanza(now, delivery.stanza.clone(), effects) => {
-                self.delivery.record_inbound(&delivery, effects)
-            }
-            None => {
-                self.parked.wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
-                return;
-            }
-        };
-        self.delivery.reply_to_stream(request_id, reply, effects);
+        if !self.delivery.begin_inbound(request_id, &delivery, effects) {
+            return;
+        }
+        if self.handle_stanza(now, delivery.stanza.clone(), effects) {
+            self.delivery.finish_inbound(request_id, delivery, effects);
+        } else {
+            self.parked.wrap_last(|_| EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)));
+        }
     }
 
     /// Declines the stanzas that wait for a listener, since the room ends or moves.

@@ -78,11 +78,11 @@ impl Entity for RoomService {
             },
             EntityEvent::Timer(BUILD_TIMER) => self.index.resume(),
             EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)) => {
-                let reply = self.delivery.check_inbound(&delivery).unwrap_or_else(|| {
+                let is_next = self.delivery.begin_inbound(request_id, &delivery, effects);
+                if is_next {
                     self.handle_stanza(&delivery.stanza, effects);
-                    self.delivery.record_inbound(&delivery, effects)
-                });
-                effects.reply(request_id, reply);
+                    self.delivery.finish_inbound(request_id, delivery, effects);
+                }
             }
             EntityEvent::Command(request_id, EntityCommand::Flush) => {
                 effects.reply(request_id, CommandReply::Done)

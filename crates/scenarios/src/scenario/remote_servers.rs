@@ -106,8 +106,10 @@ impl Scenario {
     pub fn dispatches(&mut self, dispatch: InboundDispatch) -> CommandReply {
         match dispatch {
             InboundDispatch::Deliver(key, delivery) => {
+                // A request gets its reply with its response, which may be up to a component.
+                let accepted = delivery.stanza.is_request().then_some(CommandReply::Done);
                 self.dispatch(key, EntityEvent::Command(RequestId(1), EntityCommand::Deliver(delivery)));
-                self.replies.pop().expect("a reply")
+                self.replies.pop().or(accepted).expect("a reply")
             }
             InboundDispatch::Relay(key, stanza) => {
                 self.dispatch(key, EntityEvent::Relay(stanza));
