@@ -1,6 +1,7 @@
 //! A scenario: users that share one in-memory store, with clients that send and receive text.
 //!
 //! A write is durable immediately. Events are delivered in order. Time passes only when a test says so.
+//! `races.rs` lets writes and events take their time.
 
 mod admin_commands;
 mod costs;
@@ -8,6 +9,7 @@ mod golden;
 mod hosts;
 mod idle;
 mod isolated_room;
+mod races;
 mod remote_servers;
 mod responses;
 mod scripts;
@@ -25,7 +27,7 @@ use std::sync::Arc;
 use stentor_engine::{
     AbuseReport, AttachRequest, Attachment, CommandReply, DecodeError, EntityCommand, EntityEvent, EntityKey,
     Epoch, FromSession, MemberId, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult, RequestId,
-    SessionKey, Shell, ShellOutput, StreamId, ToSession, WriteBatch,
+    SessionKey, Shell, ShellOutput, StreamId, ToSession, WriteBatch, WriteSet,
 };
 use stentor_entity_core::protocol::accounts::is_account_notice;
 use stentor_entity_core::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
@@ -80,6 +82,8 @@ pub struct Scenario {
     held_results: Option<Vec<(EntityKey, EntityEvent)>>,
     /// The entity whose next commit the store refuses.
     rejects_commit: Option<EntityKey>,
+    /// Set during a race.
+    in_flight: Option<Vec<races::InFlight>>,
     /// Epochs of users that have moved. All others have epoch 1.
     epochs: BTreeMap<EntityKey, Epoch>,
     serial: u64,
@@ -143,6 +147,7 @@ impl Scenario {
             fails_queries: None,
             held_results: None,
             rejects_commit: None,
+            in_flight: None,
             epochs: BTreeMap::new(),
             serial: 0,
             batches: 0,
@@ -202,6 +207,7 @@ impl Scenario {
     /// Sends a command to an entity of any kind, and returns its reply.
     pub fn commands(&mut self, key: EntityKey, command: EntityCommand) -> CommandReply {
         self.dispatch(key, EntityEvent::Command(RequestId(1), command));
+        while self.replies.is_empty() && self.takes_step(0) {}
         self.replies.pop().expect("a reply")
     }
 
@@ -338,10 +344,7 @@ impl Scenario {
 
     /// The user is lost, and is loaded again.
     pub fn reloads(&mut self, jid: &str) {
-        let mut out = Vec::new();
-        self.shells.get_mut(&key(jid)).unwrap().reload(&self.hosts, &mut out);
-        self.apply_outputs(&key(jid), out);
-        self.run();
+        self.reloads_entity(&key(jid));
     }
 
     /// Makes the store refuse the next commit of this account. The user is then lost.
@@ -430,13 +433,10 @@ impl Scenario {
                     self.rejects_commit = None;
                     self.shells.get_mut(key).unwrap().reload(&self.hosts, &mut more);
                 }
-                ShellOutput::Write(set) => {
-                    let ticket = set.ticket;
-                    self.batches += 1;
-                    let refused = self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] });
-                    assert!(refused.is_empty(), "{refused:?}");
-                    self.shells.get_mut(key).unwrap().on_committed(ticket, &mut more);
-                }
+                ShellOutput::Write(set) => match &mut self.in_flight {
+                    Some(in_flight) => in_flight.push(races::InFlight::Commit(set)),
+                    None => more = self.commit(set),
+                },
                 ShellOutput::Load(queries) => {
                     let rows = queries.iter().map(|query| self.memory.query(key, query)).collect();
                     self.shells.get_mut(key).unwrap().on_loaded(self.now, rows, &mut more);
@@ -450,6 +450,17 @@ impl Scenario {
         }
     }
 
+    /// Commits a write set, and returns the outputs that have waited for it.
+    fn commit(&mut self, set: WriteSet) -> Vec<ShellOutput> {
+        let (owner, ticket) = (set.owner.clone(), set.ticket);
+        self.batches += 1;
+        let refused = self.memory.commit(&WriteBatch { number: self.batches, sets: vec![set] });
+        assert!(refused.is_empty(), "{refused:?}");
+        let mut released = Vec::new();
+        self.shells.get_mut(&owner).unwrap().on_committed(ticket, &mut released);
+        released
+    }
+
     fn deliver(&mut self, key: &EntityKey, effect: OutgoingEffect) {
         match effect {
             OutgoingEffect::Event(to, EntityEvent::Forward(_))
@@ -461,8 +472,11 @@ impl Scenario {
                     lost.push(stanza.clone());
                 }
             }
-            OutgoingEffect::Event(to, event) => match &mut self.delayed {
-                Some(delayed) if matches!(to, EntityKey::Node(_)) => delayed.push((to, event)),
+            OutgoingEffect::Event(to, event) => match (&mut self.delayed, &mut self.in_flight) {
+                (Some(delayed), _) if matches!(to, EntityKey::Node(_)) => delayed.push((to, event)),
+                (_, Some(in_flight)) => {
+                    in_flight.push(races::InFlight::Event { from: key.clone(), to, event })
+                }
                 _ => self.events.push_back((to, event)),
             },
             OutgoingEffect::Broadcast(broadcast) => {

@@ -15,4 +15,5 @@ mod request;
 mod rooms;
 mod services;
 mod sessions;
+mod waiting;
 mod webhooks;

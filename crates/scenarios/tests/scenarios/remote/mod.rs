@@ -9,5 +9,6 @@ mod internal;
 mod messages;
 mod offers;
 mod scenario;
+mod senders;
 mod unstored_stanzas;
 mod watchers;

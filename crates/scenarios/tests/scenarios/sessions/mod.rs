@@ -4,6 +4,7 @@ mod attaching;
 mod logging_in;
 mod online;
 mod ordering;
+mod passing;
 mod revoked;
 mod stream_management;
 mod superseded;
