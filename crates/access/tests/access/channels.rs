@@ -122,7 +122,7 @@ impl OutputCheck<'_> {
         Ok(tokens)
     }
 
-    fn check_stanza(&self, to: Device, xml: &str) -> Result<Vec<Token>, Violation> {
+    pub(crate) fn check_stanza(&self, to: Device, xml: &str) -> Result<Vec<Token>, Violation> {
         self.check_real_jids(to.person, xml)?;
         if self.expected.response.is_some() && self.action.device() == Some(to) {
             return self.check_response(xml);

@@ -237,11 +237,11 @@ impl Generator {
         mixed ^ (mixed >> 31)
     }
 
-    fn below(&mut self, limit: usize) -> usize {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
         (self.next_number() % limit as u64) as usize
     }
 
-    fn chance(&mut self, percentage: u64) -> bool {
+    pub(crate) fn chance(&mut self, percentage: u64) -> bool {
         self.next_number() % 100 < percentage
     }
 

@@ -4,6 +4,7 @@
 //! - `cast.rs` and `actions.rs` are the vocabulary, from which `generator.rs` makes scenarios.
 //! - `model/` says what may happen and what must happen. `driver/` makes it happen on the server.
 //! - `run.rs` and `channels.rs` compare the two, and `shrink.rs` shortens a scenario that fails.
+//! - `races.rs` lets two actions overlap, with a takeover between them.
 //! - `planted.rs` proves that the checker finds bugs. `regressions.rs` has scenarios that few seeds contain.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
@@ -15,6 +16,7 @@ mod driver;
 mod generator;
 mod model;
 mod planted;
+mod races;
 mod regressions;
 mod run;
 mod shrink;

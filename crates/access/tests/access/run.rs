@@ -33,11 +33,15 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs the random actions of a seed. The seeds take turns between the format levels.
+/// The seeds take turns between the format levels.
+pub(crate) fn level_of(seed: u64) -> FormatLevel {
+    if seed.is_multiple_of(2) { FormatLevel::NEWEST } else { FormatLevel::PREVIOUS }
+}
+
+/// Runs the random actions of a seed.
 pub(crate) fn run_seed(seed: u64, bugs: InjectedBugs) -> Result<(), Failure> {
     let mut generator = Generator::new(seed);
-    let level = if seed.is_multiple_of(2) { FormatLevel::NEWEST } else { FormatLevel::PREVIOUS };
-    let mut run = Run::new(level, bugs);
+    let mut run = Run::new(level_of(seed), bugs);
     for _ in 0..ACTIONS_PER_SEED {
         run.step(generator.next_action(&run.model))?;
     }
@@ -67,19 +71,19 @@ pub(crate) fn run_all(actions: &[Action]) -> Result<(), Failure> {
     Ok(())
 }
 
-struct Run {
+pub(crate) struct Run {
     level: FormatLevel,
-    model: Model,
-    driver: Driver,
-    actions: Vec<Action>,
+    pub model: Model,
+    pub driver: Driver,
+    pub actions: Vec<Action>,
 }
 
 impl Run {
-    fn new(level: FormatLevel, bugs: InjectedBugs) -> Self {
+    pub(crate) fn new(level: FormatLevel, bugs: InjectedBugs) -> Self {
         Self { level, model: Model::new(), driver: Driver::new(level, bugs), actions: Vec::new() }
     }
 
-    fn step(&mut self, action: Action) -> Result<(), Failure> {
+    pub(crate) fn step(&mut self, action: Action) -> Result<(), Failure> {
         self.actions.push(action);
         let result = catch_unwind(AssertUnwindSafe(|| self.compare(action))).unwrap_or_else(|panic| {
             let detail = panic.downcast_ref::<String>().cloned().unwrap_or_default();
@@ -95,9 +99,7 @@ impl Run {
     fn compare(&mut self, action: Action) -> Result<(), Violation> {
         let token = Token(self.actions.len());
         let verdict = self.model.verdict(action);
-        let pairs = Room::ALL.into_iter().flat_map(|room| Person::ALL.map(|person| (room, person)));
-        let saw_real_jids: Vec<_> =
-            pairs.filter(|(room, person)| self.model.sees_real_jids(*room, *person)).collect();
+        let saw_real_jids = viewers_of_real_jids(&self.model);
         let unread_before = self.unread_before(action);
         let resumed = match action {
             Action::Connect(device) if self.model.connection(device) == Connection::Asleep => Some(device),
@@ -178,6 +180,12 @@ impl Run {
         }
         Ok(())
     }
+}
+
+/// The people who see the real JIDs in each room.
+pub(crate) fn viewers_of_real_jids(model: &Model) -> Vec<(Room, Person)> {
+    let pairs = Room::ALL.into_iter().flat_map(|room| Person::ALL.map(|person| (room, person)));
+    pairs.filter(|(room, person)| model.sees_real_jids(*room, *person)).collect()
 }
 
 /// The first stanzas that the acting device has got.

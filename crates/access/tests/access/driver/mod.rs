@@ -3,10 +3,12 @@
 //! - `requests.rs`, `rooms.rs` and `operator.rs` turn an action into stanzas and commands, with the elements of
 //!   `stanzas.rs`. `sending.rs` passes them to the server.
 //! - `sessions.rs` is the clients' end, and `peers.rs` that of other servers, components and web services.
+//! - `races.rs` starts an action without waiting for its end.
 //! - `settings.rs` has the server's settings, and the operator's rules with their scripts.
 
 mod operator;
 mod peers;
+mod races;
 mod requests;
 mod rooms;
 mod sending;

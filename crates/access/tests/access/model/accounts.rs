@@ -15,7 +15,7 @@ pub(crate) enum Connection {
     Online,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Account {
     pub exists: bool,
     pub is_disabled: bool,

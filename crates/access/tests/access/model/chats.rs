@@ -41,7 +41,7 @@ impl ChatWith {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Chat {
     /// All messages that the chat with a person may have.
     pub messages: Vec<Token>,

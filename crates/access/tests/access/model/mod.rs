@@ -39,7 +39,7 @@ pub(crate) enum Place {
 }
 
 /// A token, and the people who may see it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Secret {
     /// `None` for the operator.
     pub author: Option<Person>,
@@ -64,7 +64,7 @@ pub(crate) struct Secret {
 }
 
 /// The facts about an action that the model takes from the server, where the rules leave them open.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     pub is_refused: bool,
     /// After an invitation: the room lists the invited person as a member.
@@ -83,7 +83,7 @@ pub(crate) enum Destination<'a> {
 }
 
 /// The results that one action must have.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Expectation {
     pub deliveries: Vec<(Token, Destination<'static>)>,
     /// The phones that have to get a notification, which need not have a text.
@@ -92,6 +92,7 @@ pub(crate) struct Expectation {
     pub response: Option<BTreeSet<Token>>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Model {
     accounts: BTreeMap<Person, Account>,
     rooms: BTreeMap<Room, RoomState>,

@@ -5,7 +5,7 @@ use crate::actions::{AccessModel, Rule};
 use crate::cast::{Node, Person, Token};
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct NodeState {
     access: AccessModel,
     members: BTreeSet<Person>,

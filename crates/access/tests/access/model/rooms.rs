@@ -49,7 +49,7 @@ pub(super) struct RoomMessage {
     pub corrects: Option<Token>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RoomState {
     settings: BTreeSet<Setting>,
     pub participants: BTreeMap<Person, Participant>,
