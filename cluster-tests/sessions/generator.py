@@ -16,6 +16,7 @@ PUBSUB = "http://jabber.org/protocol/pubsub"
 MUC = "http://jabber.org/protocol/muc"
 DISCO = "http://jabber.org/protocol/disco"
 MAM = "urn:xmpp:mam:2"
+MUCSUB = "urn:xmpp:mucsub:0"
 # The share of stanzas that break a rule in a way that real clients do.
 SLOPPY = 0.12
 
@@ -308,6 +309,19 @@ class Author:
             self.archive_query("room archive", "", "ROOM"),
         ]
 
+    def subscribers_change(self) -> Step:
+        events = "<event node='urn:xmpp:mucsub:nodes:messages'/>"
+        nickname = self.own.title()
+        payload = f"<subscribe xmlns='{MUCSUB}' nick='{nickname}'>{events}</subscribe>"
+        subscribe = self.set("room subscribe", payload, "ROOM")
+        groupchat = self.stanza("groupchat", "message", "to='ROOM' type='groupchat'", f"<body>{self.text()}</body>")
+        return self.one_of(subscribe, subscribe, groupchat, groupchat,
+                           self.set("room unsubscribe", f"<unsubscribe xmlns='{MUCSUB}'/>", "ROOM"))
+
+    def subscribers_reads(self) -> list[Step]:
+        subscriptions = f"<subscriptions xmlns='{MUCSUB}'/>"
+        return [self.get("room subscribers", subscriptions, "ROOM"), self.get("own rooms", subscriptions, "ROOMS")]
+
     def chat(self) -> Step:
         to = self.pick(self.other, self.other, "BOB/desk" if self.own == "ANN" else "ANN/phone")
         return self.stanza("chat", "message", f"to='{to}' type='chat'", f"<body>{self.text()}</body>")
@@ -391,11 +405,14 @@ SUBJECTS: dict[str, tuple[Callable[[Author], Step], Callable[[Author], list[Step
     "archive": (Author.archive_change, Author.archive_reads),
     "carbons": (Author.carbons_change, Author.carbons_reads),
     "push": (Author.push_change, Author.push_reads),
+    # Prosody has no subscribers of rooms.
+    "subscribers": (Author.subscribers_change, Author.subscribers_reads),
     # It needs the script of order.py.
     "script": (Author.script_change, Author.script_reads),
 }
 # The subjects that every server has. Those with many kinds of requests are chosen more often.
-STANDARD_SUBJECTS = [*(name for name in SUBJECTS if name != "script"), "roster", "pep", "pubsub", "room", "room"]
+STANDARD_SUBJECTS = [*(name for name in SUBJECTS if name not in ("subscribers", "script")),
+                     "roster", "pep", "pubsub", "room", "room"]
 
 
 def opening(authors: list[Author], subjects: list[str], chance: random.Random) -> list[list[Step]]:
@@ -422,6 +439,8 @@ def generate(seed: int, known_subjects: list[str] = STANDARD_SUBJECTS) -> Sessio
     chance, numbers = random.Random(seed), itertools.count()
     authors = [Author(client, chance, numbers) for client in CLIENTS]
     subjects = sorted(set(chance.sample(known_subjects, chance.randint(1, 3))))
+    if "subscribers" in subjects:
+        subjects = sorted({*subjects, "room"})
     turns = opening(authors, subjects, chance)
     for index in range(4):
         author = chance.choice(authors)

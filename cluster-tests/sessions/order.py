@@ -2,13 +2,16 @@
 
 Each session is played twice, with different accounts. One play waits for the result of each stanza. The other sends
 each turn in one write. The responses must be equal, including those that read the final state, and so must the messages
-that each client gets from each sender.
+that each client gets from each sender, and the presence that it has of each in the end. Bob is a client of the server,
+a user of one of its components, or a client of a second server.
 """
 
 import argparse
 import collections
 import dataclasses
 import itertools
+import queue
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -16,9 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from generator import CLIENTS, STANDARD_SUBJECTS, Session, generate
+from generator import CLIENTS, STANDARD_SUBJECTS, Session, Step, generate
 from player import Play, Tree, add, name_of, written
-from setups import running
+from setups import COMPONENTS, running
 
 # Sessions that are played at the same time.
 CONCURRENCY = 8
@@ -26,6 +29,8 @@ CONCURRENCY = 8
 DEADLINE_SECONDS = 30
 # The steps with a message to an account that the sender's account does not keep until it is confirmed.
 UNSTORED_MESSAGES = {"headline", "typing", "unstored chat"}
+# The subjects for a Bob whose account is not at the server.
+REMOTE_SUBJECTS = ["presence", "vcard", "pep", "pubsub", "pubsub", "room", "room", "subscribers"]
 
 
 def play_sequentially(play: Play) -> None:
@@ -66,11 +71,28 @@ def unstored_before_block(session: Session) -> set[str]:
     return ids
 
 
+def record_presence(play: Play, client: str, presence: Element, results: Tree) -> None:
+    """Keeps what the client shows of the sender. Presence may be repeated, so only the last counts."""
+    sender = play.plain(presence.get("from", ""))
+    steps = itertools.chain.from_iterable(play.session.turns)
+    if not sender.startswith("ROOM") and any((step.client, step.name) == (client, "unavailable") for step in steps):
+        # The response to a probe can arrive before or after the client has become unavailable.
+        return
+    label = f"presence of {sender} at {client}"
+    if presence.get("type") == "unavailable":
+        results.pop(label, None)
+    elif presence.get("type") is None:
+        shown = [presence.find(path) for path in ["{*}show", "{*}status", "{*}priority", "{*}x/{*}item"]]
+        results[label] = {name_of(element): play.tree(element) for element in shown if element is not None}
+
+
 def record(play: Play, results: Tree) -> None:
-    """Adds the responses and the messages that have arrived."""
+    """Adds the responses, the messages and the presence that have arrived."""
     archived_errors: collections.Counter[str | None] = collections.Counter()
     racy_ids = unstored_before_block(play.session)
     for client, stanza in play.take():
+        if name_of(stanza) == "presence":
+            record_presence(play, client, stanza, results)
         if name_of(stanza) != "message" and stanza.get("type") not in ("result", "error"):
             continue
         page_entry = stanza.find("{urn:xmpp:mam:2}result")
@@ -83,6 +105,9 @@ def record(play: Play, results: Tree) -> None:
                 continue
             # Whether an error is archived depends on the account's settings when it arrives.
             error[:] = [child for child in error if child.tag != "{urn:xmpp:sid:0}stanza-id"]
+        if stanza.find("{*}event/{*}items[@node='urn:xmpp:mucsub:nodes:messages']") is not None:
+            # A subscriber gets a message live, or a moment later from the room's log.
+            stanza[:] = [child for child in stanza if name_of(child) != "delay"]
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
             label = f"{stanza.get('id')}: response to {client}"
@@ -104,9 +129,9 @@ def record(play: Play, results: Tree) -> None:
         add(results, label, tree)
 
 
-def differences(session: Session, members: list[Any], number: int) -> list[str]:
+def differences(session: Session, members: list[Any], number: int, components: list[str]) -> list[str]:
     """Plays a session in both ways, and describes where the results differ."""
-    plays = [Play(session, members, 2 * number), Play(session, members, 2 * number + 1)]
+    plays = [Play(session, members, 2 * number + index, component) for index, component in enumerate(components)]
     play_sequentially(plays[0])
     play_pipelined(plays[1])
     sequential: Tree = {}
@@ -115,7 +140,7 @@ def differences(session: Session, members: list[Any], number: int) -> list[str]:
     while True:
         record(plays[0], sequential)
         record(plays[1], pipelined)
-        if sequential.keys() == pipelined.keys() or time.monotonic() > deadline:
+        if sequential == pipelined or time.monotonic() > deadline:
             break
         time.sleep(0.1)
         for play in plays:
@@ -142,6 +167,18 @@ def without_racy_steps(session: Session) -> Session:
     return dataclasses.replace(session, turns=[turn for turn in turns if turn])
 
 
+def with_remote_bob(session: Session) -> Session:
+    """Leaves out the requests to Bob's account, and his own stanzas that do not reach the server."""
+    def is_for_server(step: Step) -> bool:
+        recipient = re.match(r"<[^>]* to='([A-Z]+)", step.xml)
+        if step.client.startswith("BOB"):
+            return recipient is not None and recipient[1] != "BOB"
+        return not (step.is_request and recipient and recipient[1] == "BOB")
+
+    turns = [list(filter(is_for_server, turn)) for turn in session.turns]
+    return dataclasses.replace(session, turns=[turn for turn in turns if turn])
+
+
 def describe(session: Session) -> str:
     numbers = iter(range(1, sys.maxsize))
     return "\n".join(f"  {turn[0].client}: " + ", ".join(f"{next(numbers)} {step.name}" for step in turn)
@@ -150,13 +187,29 @@ def describe(session: Session) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("setup", choices=["server", "cluster", "script"])
+    parser.add_argument("setup", choices=["server", "cluster", "script", "components", "pair"])
+    parser.add_argument("--component", action="store_true", help="Bob is a user of a component of the cluster")
     parser.add_argument("--sessions", type=int, default=100)
     parser.add_argument("--first-seed", type=int, default=0)
     options = parser.parse_args()
-    subjects = [*STANDARD_SUBJECTS, "script", "archive"] if options.setup == "script" else STANDARD_SUBJECTS
+    has_component = options.component or options.setup == "components"
+    subjects = [*STANDARD_SUBJECTS, "subscribers", *(["script", "archive"] if options.setup == "script" else [])]
     seeds = range(options.first_seed, options.first_seed + options.sessions)
-    sessions = [without_racy_steps(generate(seed, subjects)) for seed in seeds]
+    if has_component or options.setup == "pair":
+        sessions = [with_remote_bob(generate(seed, REMOTE_SUBJECTS)) for seed in seeds]
+    else:
+        sessions = [without_racy_steps(generate(seed, subjects)) for seed in seeds]
+    free_components: queue.SimpleQueue[list[str]] = queue.SimpleQueue()
+    for index in range(CONCURRENCY):
+        free_components.put(COMPONENTS[2 * index:2 * index + 2] if has_component else ["", ""])
+
+    def play_both(number: int) -> list[str]:
+        components = free_components.get()
+        try:
+            return differences(sessions[number], members, number, components)
+        finally:
+            free_components.put(components)
+
     failed = 0
     with (running(options.setup, 2 * len(sessions), is_finished=False) as members,
           ThreadPoolExecutor(CONCURRENCY) as pool):
@@ -165,7 +218,7 @@ def main() -> None:
             if parity == 0:
                 members[0].finish_upgrade()
             numbers = [number for number, seed in enumerate(seeds) if seed % 2 == parity]
-            results = pool.map(lambda number: differences(sessions[number], members, number), numbers)
+            results = pool.map(play_both, numbers)
             for number, found in zip(numbers, results, strict=True):
                 if found:
                     failed += 1

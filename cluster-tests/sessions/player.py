@@ -1,5 +1,6 @@
 """Plays a generated session on a server, and turns what the clients get into trees that can be compared."""
 
+import hashlib
 import itertools
 import re
 import socket
@@ -13,12 +14,13 @@ from xml.etree.ElementTree import Element
 from generator import CLIENTS, DISCO, MUC, PUBSUB, Session, Step
 
 sys.path.extend(str(Path(__file__).resolve().parents[2] / "scripts" / folder) for folder in ("scale.d", "compare.d"))
-from client import Client
+from client import WAIT_SECONDS, Client, Stream
 
 # isort: split
 from servers import DOMAIN
 
 ACCOUNTS_PER_PLAY = 2
+COMPONENT_SECRET = "a secret for the components"
 # They only catch a hang. ejabberd loses requests that reach a room while it ends.
 TIMEOUT_SECONDS, PEER_TIMEOUT_SECONDS = 60, 10
 PING = "<ping xmlns='urn:xmpp:ping'/>"
@@ -64,14 +66,44 @@ class ResumingClient(Client):
         return secured
 
 
-class Play:
-    """One session on one server, with accounts, a room and a node of its own. Clients log in at `members`."""
+class ComponentUser(Stream):
+    """A user of a component (XEP-0114) that has this connection for itself. It responds to pings."""
 
-    def __init__(self, session: Session, members: list[Any], number: int) -> None:
+    def __init__(self, server: Any, jid: str) -> None:
+        super().__init__(socket.create_connection(("127.0.0.1", server.component_port), WAIT_SECONDS))
+        self.jid = jid
+        header = self.open("jabber:component:accept", jid.partition("/")[0].partition("@")[2])
+        digest = hashlib.sha1(f"{header.get('id')}{COMPONENT_SECRET}".encode()).hexdigest()
+        self.send(f"<handshake>{digest}</handshake>")
+        super().read()
+
+    def write(self, xml: str) -> None:
+        self.send(re.sub(r"<(iq|message|presence) (?![^>]*from=)", rf"<\1 from='{self.jid}' ", xml))
+
+    def read(self) -> Element:
+        while True:
+            stanza = super().read()
+            if stanza.get("type") == "get" and stanza.find("{urn:xmpp:ping}ping") is not None:
+                self.send(f"<iq type='result' id='{stanza.get('id')}' from='{stanza.get('to')}' "
+                          f"to='{stanza.get('from')}'/>")
+            # The others are for the users of earlier plays.
+            elif stanza.get("to", "").partition("/")[0] == self.jid.partition("/")[0]:
+                return stanza
+
+
+class Play:
+    """One session on one server, with accounts, a room and a node of its own. Clients log in at `members`.
+
+    Bob's account is at the server's peer, if it has one. With `component`, he is a user of that domain instead.
+    """
+
+    def __init__(self, session: Session, members: list[Any], number: int, component: str = "") -> None:
         self.session, self.ids = session, itertools.count(1)
         accounts = {"ANN": f"load{number * ACCOUNTS_PER_PLAY}", "BOB": f"load{number * ACCOUNTS_PER_PLAY + 1}"}
+        peer = getattr(members[0], "peer", None)
         self.names = {
-            **{word: f"{account}@{DOMAIN}" for word, account in accounts.items()},
+            "ANN": f"{accounts['ANN']}@{DOMAIN}",
+            "BOB": f"{accounts['BOB']}@{component or (peer.domain if peer else DOMAIN)}",
             "NOBODY": f"nobody{number}@{DOMAIN}", "ROOM": f"room{number}@rooms.{DOMAIN}", "NODE": f"node{number}",
             "ROOMS": f"rooms.{DOMAIN}", "NODES": f"pubsub.{DOMAIN}", "DOMAIN": DOMAIN,
         }
@@ -80,15 +112,22 @@ class Play:
         # Prosody finishes each stanza before it reads the next one. It leaves some requests without a response.
         self.is_synchronous = members[0].name == "Prosody"
         self.is_peer = members[0].name != "Stentor"
-        self.clients = {}
+        self.has_component = bool(component)
+        self.clients: dict[str, Stream] = {}
         client_kind = Client if self.is_peer else ResumingClient
         for index, client in enumerate(CLIENTS):
             word, resource = client.split("/")
-            self.clients[client] = client_kind(members[(number + index) % len(members)], accounts[word], resource)
+            if word == "BOB" and component:
+                self.clients[client] = ComponentUser(members[0], f"{self.names[word]}/{resource}")
+            else:
+                home = peer if word == "BOB" and peer else members[(number + index) % len(members)]
+                self.clients[client] = client_kind(home, accounts[word], resource)
             self.clients[client].connection.settimeout(PEER_TIMEOUT_SECONDS if self.is_peer else TIMEOUT_SECONDS)
 
     def write(self, client: str, xml: str) -> None:
-        self.clients[client].send(re.sub(r"\b[A-Z]{3,6}\b", lambda word: self.names.get(word[0], word[0]), xml))
+        stream = self.clients[client]
+        write = stream.write if isinstance(stream, ComponentUser) else stream.send
+        write(re.sub(r"\b[A-Z]{3,6}\b", lambda word: self.names.get(word[0], word[0]), xml))
 
     def send(self, steps: list[Step]) -> None:
         """Sends the steps of one client in one write, and waits for the responses to their requests."""
@@ -127,6 +166,9 @@ class Play:
         for client in clients:
             other_account = "BOB" if client.startswith("ANN") else "ANN"
             requests = [("DOMAIN", PING)] if self.is_synchronous else [(other_account, account_request), *targets]
+            if self.has_component and other_account == "BOB":
+                # The component is not read meanwhile. Ann's account has sent it everything before this response.
+                requests[0] = ("DOMAIN", PING)
             self.write(client, "".join(f"<iq type='get' id='barrier{to}' to='{to}'>{payload}</iq>"
                                        for to, payload in requests))
             pending[client] = {f"barrier{to}" for to, _ in requests}

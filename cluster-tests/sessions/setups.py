@@ -7,15 +7,18 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from player import ACCOUNTS_PER_PLAY
+from player import ACCOUNTS_PER_PLAY, COMPONENT_SECRET
 
 # isort: split
 import clusters
+import pairs
 import servers
 from bench import Bench
 from deployment import wait_for
 from servers import DOMAIN
 
+# A play with a component needs one of these domains for itself.
+COMPONENTS = [f"bridge{number}.example" for number in range(16)]
 # Each hook asks a web service, so each stanza that it sees has to wait.
 SCRIPT = """
 namespaces = { "urn:example:script" }
@@ -72,7 +75,23 @@ class StentorWithSpaces(Stentor):
         file.write_text(file.read_text().replace("[[host]]", f"[[host]]\n{services}"))
 
 
-class StentorMember(Stentor, clusters.StentorMember):
+class StentorWithComponents(Stentor):
+    def configure(self) -> None:
+        super().configure()
+        self.component_port = servers.free_port()
+        secret = self.folder / "component.secret"
+        secret.touch(0o600)
+        secret.write_text(COMPONENT_SECRET)
+        secrets = ", ".join(f'"{domain}" = "{secret}"' for domain in COMPONENTS)
+        with (self.folder / "stentor.toml").open("a") as file:
+            file.write(f'\n[components]\nlisten = ["127.0.0.1:{self.component_port}"]\nsecrets = {{ {secrets} }}\n')
+
+
+class StentorPair(Stentor, pairs.StentorPair):
+    name = "Stentor"
+
+
+class StentorMember(StentorWithComponents, clusters.StentorMember):
     pass
 
 
@@ -154,8 +173,8 @@ def running(setup: str, plays: int, program: str | None = None, is_finished: boo
     """
     with contextlib.ExitStack() as ending:
         bench = Bench(ending)
-        kinds = {"server": Stentor, "spaces": StentorWithSpaces, "cluster": StentorCluster, "ejabberd": Ejabberd,
-                 "Prosody": Prosody}
+        kinds = {"server": Stentor, "spaces": StentorWithSpaces, "cluster": StentorCluster,
+                 "components": StentorWithComponents, "pair": StentorPair, "ejabberd": Ejabberd, "Prosody": Prosody}
         kind = with_script(bench, ending) if setup == "script" else kinds[setup]
         server = bench.server(kind, plays * ACCOUNTS_PER_PLAY, ending, program and bench.copy(program))
         ending.enter_context(server.running())
