@@ -299,16 +299,21 @@ impl User {
         if self.resources.get(index).is_some_and(|resource| resource.management.is_none()) {
             self.confirm_read(index);
         }
-        let Some(resource) = self.resources.get(index).filter(|r| r.delivery_mode == DeliveryMode::Silent)
-        else {
-            return;
-        };
-        UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
-        if self.inbox.waiting.values().any(|waiting| self.comes_with_presence(waiting, index)) {
-            self.await_presence(index);
-        } else {
+        let is_first = self.resources.get(index).is_some_and(|r| r.delivery_mode == DeliveryMode::Silent);
+        if is_first && !self.expect_first_presence(index, effects) {
             self.start_delivery(index, effects);
         }
+    }
+
+    /// Starts the time for a client's first presence. Returns true if its messages wait for that, behind stored ones.
+    pub(crate) fn expect_first_presence(&mut self, index: usize, effects: &mut Effects) -> bool {
+        let Some(resource) = self.resources.get(index).filter(|r| r.presence.is_none()) else { return false };
+        UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
+        let are_stored = self.inbox.waiting.values().any(|waiting| self.comes_with_presence(waiting, index));
+        if are_stored {
+            self.await_presence(index);
+        }
+        are_stored
     }
 
     /// True if the resource would get this entry only after its first presence, even if other streams have it too.

@@ -304,6 +304,9 @@ impl User {
             }
             self.restore_received(index, entry);
         }
+        if has_sent {
+            self.expect_first_presence(index, effects);
+        }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))
     }
 

@@ -103,3 +103,18 @@ fn new_login_gets_chats_in_order_whatever_another_device_holds() {
         assert_eq!(bodies(&mut scenario, ANN), ["1", "2", "3"], "{second_to} {is_sent_after_login}");
     }
 }
+
+#[test]
+fn new_login_gets_chats_in_order_if_its_account_moves_before_its_presence() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    scenario.loses_connection(ANN);
+    scenario.connects(ANN);
+    scenario.enables_sm(ANN, true);
+    scenario.sends(BOB, &chat("ann@a.example", "1"));
+    scenario.sends(BOB, &chat(ANN, "2"));
+    scenario.moves("ann@a.example");
+    scenario.attaches(ANN);
+    scenario.gathered("ann@a.example");
+    scenario.sends(ANN, "<presence/>");
+    assert_eq!(bodies(&mut scenario, ANN), ["1", "2"]);
+}
