@@ -80,6 +80,9 @@ fn check_carbons(history: &RunHistory, findings: &mut CheckFindings) {
     }
 }
 
+/// Milliseconds for which the server waits for a new client's presence (`docs/promise.md`).
+const FIRST_PRESENCE_WAIT: u64 = 3_000;
+
 /// Checks each arrival and each error.
 pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings) {
     let mut latest = HashMap::new();
@@ -128,22 +131,27 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
 }
 
 /// Returns whether a message has a fixed position on the stream of this arrival. One that was sent before the stream
-/// was ready has one if it is a stored chat of the cluster. It has none if the account's clients got it before: a
-/// repeat may follow newer messages.
+/// was ready has one if it is a stored chat of the cluster, except in these cases:
+///
+/// - The account's clients got it before. A repeat may follow newer messages.
+/// - It is for another device. It is passed on only when that one turns out to be gone.
+/// - The presence came late. The server has stopped waiting, and has sent the messages to the client's full address.
 fn has_position(
     history: &RunHistory,
     message: &TrackedMessage,
     arrival: &MessageArrival,
     earlier: &[MessageArrival],
 ) -> bool {
-    let ready = history.streams.get(arrival.stream).and_then(|stream| stream.ready);
-    if ready.is_some_and(|ready| ready < message.sent) {
+    let Some(stream) = history.streams.get(arrival.stream) else { return false };
+    let Some(ready) = stream.ready else { return false };
+    if ready < message.sent {
         return true;
     }
     let account = history.account_of(arrival.stream);
-    matches!(message.to, MessageDestination::Chat(_))
+    matches!(message.to, MessageDestination::Chat(to) if to.device.is_none_or(|device| device == stream.device))
         && history.topology.account_site(account) == HostingSite::Cluster
         && earlier.iter().all(|earlier| history.account_of(earlier.stream) != account)
+        && ready < stream.began + FIRST_PRESENCE_WAIT
 }
 
 /// Returns whether the message was refused, and may have been accepted when a server retransmitted it. That copy

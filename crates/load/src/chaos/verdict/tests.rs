@@ -364,16 +364,25 @@ fn offline_notifications_keep_their_order() {
 
 #[test]
 fn stored_chats_reach_a_new_login_in_order() {
-    for (order, is_wrong) in [([0, 1, 2], false), ([1, 0, 2], true)] {
+    for (order, first_to, ready, is_wrong) in [
+        ([0, 1, 2], None, 26, false),
+        ([1, 0, 2], None, 26, true),
+        ([1, 0, 2], Some(BOB_PHONE), 26, true),
+        ([1, 0, 2], Some(BOB_LAPTOP), 26, false),
+        ([1, 0, 2], None, 3_025, false),
+    ] {
         let mut history = valid_history();
+        history.messages[CHAT].to =
+            MessageDestination::Chat(RecipientAddress { account: BOB, device: first_to });
         let stream = history.begin_stream(BOB_PHONE, 25);
+        history.streams[stream].ready = Some(ready);
         for message in order.map(|index| CHAT + index) {
             miss(&mut history, message, BOB_LAPTOP);
             miss(&mut history, message, BOB_PHONE);
             arrive(&mut history, message, stream);
         }
         let failed = failed(&history, &VerdictThresholds::default());
-        assert_eq!(failed.contains(&InvariantCheck::OutOfOrder), is_wrong, "{order:?}");
+        assert_eq!(failed.contains(&InvariantCheck::OutOfOrder), is_wrong, "{order:?} {first_to:?} {ready}");
     }
 }
 
