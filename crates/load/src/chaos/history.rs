@@ -200,6 +200,8 @@ pub(crate) struct MessageArrival {
 #[derive(Clone, Debug)]
 pub(crate) struct StreamRecord {
     pub(crate) device: usize,
+    /// When the client began to log in. If the store is slow, that is long before the stream began.
+    pub(crate) login_began: Millis,
     pub(crate) began: Millis,
     /// When the server confirmed that it has handled the presence, and turned carbons on.
     pub(crate) ready: Option<Millis>,
@@ -387,8 +389,15 @@ impl RunHistory {
     }
 
     /// Records a new stream of the device, and returns its number.
-    pub(crate) fn begin_stream(&mut self, device: usize, began: Millis) -> usize {
-        self.streams.push(StreamRecord { device, began, ready: None, acknowledged: 0, ended: None });
+    pub(crate) fn begin_stream(&mut self, device: usize, login_began: Millis, began: Millis) -> usize {
+        self.streams.push(StreamRecord {
+            device,
+            login_began,
+            began,
+            ready: None,
+            acknowledged: 0,
+            ended: None,
+        });
         self.streams.len() - 1
     }
 

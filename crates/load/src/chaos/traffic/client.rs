@@ -86,8 +86,9 @@ impl ChaosClient {
         // A server accepts only a few logins at a time from one address.
         pause(20 * self.role.device as Millis).await;
         loop {
+            let login_began = self.traffic.now();
             if let Some(unacknowledged) = self.connection.log_in(&mut self.random).await {
-                self.begin_stream(unacknowledged);
+                self.begin_stream(login_began, unacknowledged);
             }
             let reason = self.run_connected().await.unwrap_or(DisconnectReason::Lost);
             self.traffic.report(self.role.device, self.traffic.phase(), Some("a login".to_owned()));
@@ -102,11 +103,11 @@ impl ChaosClient {
 
     /// Begins a new stream. Chats without an acknowledgement are sent again: the server recognises them by their origin
     /// ids. Messages for rooms are not, because the client is no occupant now.
-    fn begin_stream(&mut self, unacknowledged: Vec<UnackedMessage>) {
+    fn begin_stream(&mut self, login_began: Millis, unacknowledged: Vec<UnackedMessage>) {
         self.end_stream();
         self.connection.link.ack_sent_after = None;
         let now = self.traffic.now();
-        self.stream = self.traffic.history.borrow_mut().begin_stream(self.role.device, now);
+        self.stream = self.traffic.history.borrow_mut().begin_stream(self.role.device, login_began, now);
         self.connection.send("<presence/>");
         self.requests.restart();
         self.requests.add(IqPurpose::Carbons, stanzas::enable_carbons());

@@ -24,7 +24,8 @@ pub(super) async fn run_component(traffic: Rc<TrafficState>, component: Componen
         let login = log_in(&component.domain, &component.secret, *address);
         let error = match timeout(Duration::from_millis(SILENCE_TIMEOUT), login).await {
             Ok(Ok(link)) => {
-                let stream = traffic.history.borrow_mut().begin_stream(device, traffic.now());
+                let now = traffic.now();
+                let stream = traffic.history.borrow_mut().begin_stream(device, now, now);
                 let session =
                     ChaosComponent { traffic: &traffic, domain: &component.domain, device, stream, link };
                 let result = session.work(&mut rng).await;

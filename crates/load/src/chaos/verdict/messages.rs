@@ -135,7 +135,7 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
 ///
 /// - The account's clients got it before. A repeat may follow newer messages.
 /// - It is for another device. It is passed on only when that one turns out to be gone.
-/// - The presence came late. The server has stopped waiting, and has sent the messages to the client's full address.
+/// - The login was slow. The server may have stopped waiting for the presence, and sent the messages to the full address.
 fn has_position(
     history: &RunHistory,
     message: &TrackedMessage,
@@ -151,7 +151,7 @@ fn has_position(
     matches!(message.to, MessageDestination::Chat(to) if to.device.is_none_or(|device| device == stream.device))
         && history.topology.account_site(account) == HostingSite::Cluster
         && earlier.iter().all(|earlier| history.account_of(earlier.stream) != account)
-        && ready < stream.began + FIRST_PRESENCE_WAIT
+        && ready < stream.login_began + FIRST_PRESENCE_WAIT
 }
 
 /// Returns whether the message was refused, and may have been accepted when a server retransmitted it. That copy

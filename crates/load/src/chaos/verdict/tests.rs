@@ -54,7 +54,14 @@ fn valid_history() -> RunHistory {
         ..RunHistory::default()
     };
     history.streams = (0..6)
-        .map(|device| StreamRecord { device, began: 0, ready: Some(1), acknowledged: 0, ended: None })
+        .map(|device| StreamRecord {
+            device,
+            login_began: 0,
+            began: 0,
+            ready: Some(1),
+            acknowledged: 0,
+            ended: None,
+        })
         .collect();
     for device in [ANN_LAPTOP, BOB_LAPTOP] {
         history.occupant_sessions.push(OccupancyRecord {
@@ -330,7 +337,7 @@ fn duplicates_are_found() {
 fn new_stream_may_get_the_same_id_again() {
     for (id, expected) in [("id0", &[][..]), ("other", &[InvariantCheck::Doubled, InvariantCheck::Archive])] {
         check(expected, |history| {
-            let stream = history.begin_stream(BOB_PHONE, 50);
+            let stream = history.begin_stream(BOB_PHONE, 50, 50);
             history.record_arrival(
                 CHAT,
                 MessageArrival { stream, archive_id: Some(id.to_owned()), ..MessageArrival::default() },
@@ -344,7 +351,7 @@ fn acknowledged_message_may_be_redelivered_only_after_a_fault() {
     for (has_fault, expected) in [(false, &[InvariantCheck::Doubled][..]), (true, &[])] {
         check(expected, |history| {
             history.streams[BOB_PHONE].acknowledged = history.arrivals;
-            let stream = history.begin_stream(BOB_PHONE, 25);
+            let stream = history.begin_stream(BOB_PHONE, 25, 25);
             arrive(history, CHAT, stream);
             if has_fault {
                 kill(history);
@@ -356,7 +363,7 @@ fn acknowledged_message_may_be_redelivered_only_after_a_fault() {
 #[test]
 fn offline_notifications_keep_their_order() {
     check(&[InvariantCheck::OutOfOrder], |history| {
-        let stream = history.begin_stream(BOB_PHONE, 25);
+        let stream = history.begin_stream(BOB_PHONE, 25, 25);
         miss(history, ITEM, BOB_PHONE);
         arrive(history, ITEM, stream);
     });
@@ -374,7 +381,7 @@ fn stored_chats_reach_a_new_login_in_order() {
         let mut history = valid_history();
         history.messages[CHAT].to =
             MessageDestination::Chat(RecipientAddress { account: BOB, device: first_to });
-        let stream = history.begin_stream(BOB_PHONE, 25);
+        let stream = history.begin_stream(BOB_PHONE, 25, 25);
         history.streams[stream].ready = Some(ready);
         for message in order.map(|index| CHAT + index) {
             miss(&mut history, message, BOB_LAPTOP);
