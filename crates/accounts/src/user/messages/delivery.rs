@@ -372,6 +372,7 @@ impl User {
             && matches!(resource.delivery_mode, DeliveryMode::Silent | DeliveryMode::AwaitingPresence)
         {
             resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            self.offer_undelivered(index);
             self.continue_catch_up(index, effects);
         }
     }

@@ -56,17 +56,23 @@ impl User {
 
     /// Called when the resource at `index` begins to accept messages to the account.
     pub(crate) fn begin_accepting(&mut self, index: usize) {
+        self.offer_undelivered(index);
+        if let Some(resource) = self.resources.get_mut(index) {
+            resource.log_position = self.delivery.tail();
+        }
+    }
+
+    /// Offers a new client the messages to it and to the account that only other streams have, without an acknowledgement.
+    pub(super) fn offer_undelivered(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
-        let waiting = self
-            .inbox
-            .waiting
-            .iter()
-            .filter(|(_, entry)| !entry.is_delivered && entry.addressed_resource.is_none());
+        let waiting = self.inbox.waiting.iter().filter(|(_, entry)| {
+            !entry.is_delivered
+                && entry.addressed_resource.as_deref().is_none_or(|name| name == resource.name())
+        });
         let mut offered: BTreeSet<LogId> = waiting.map(|(id, _)| *id).collect();
         for id in held_by(resource).chain(resource.unread.iter().copied()) {
             offered.remove(&id);
         }
-        resource.log_position = self.delivery.tail();
         resource.offered = offered.into();
     }
 

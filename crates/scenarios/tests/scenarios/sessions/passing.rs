@@ -118,3 +118,20 @@ fn new_login_gets_chats_in_order_if_its_account_moves_before_its_presence() {
     scenario.sends(ANN, "<presence/>");
     assert_eq!(bodies(&mut scenario, ANN), ["1", "2"]);
 }
+
+#[test]
+fn new_login_gets_the_chats_to_its_address_that_went_to_another_device() {
+    const LAPTOP: &str = "ann@a.example/laptop";
+    for second_to in ["ann@a.example", ANN] {
+        let mut scenario = Scenario::online(&[ANN, LAPTOP, BOB]);
+        scenario.enables_sm(LAPTOP, true);
+        scenario.enables_sm(ANN, false);
+        scenario.sends(BOB, &chat(ANN, "1"));
+        scenario.loses_connection(ANN);
+        scenario.connects(ANN);
+        scenario.enables_sm(ANN, true);
+        scenario.sends(BOB, &chat(second_to, "2"));
+        scenario.sends(ANN, "<presence/>");
+        assert_eq!(bodies(&mut scenario, ANN), ["1", "2"], "{second_to}");
+    }
+}
