@@ -15,7 +15,7 @@ from session import Release, Session, UnsupportedError
 USAGE_ERROR = 2
 # Commands that change the machine, start or end the server, or need the rest of a shell script.
 # A domain is deleted by the manual's next command, which waits for the end.
-NOT_RUN = re.compile(r"^(setup|serve|stop|init|restore)\b| /|[|&$]|^domain delete \S+$")
+NOT_RUN = re.compile(r"^(setup|serve|stop|init|restore)\b| /|[|&$]|^domain (delete|remove) \S+$")
 ONLY_READS = re.compile(r"reload|\w+ (list|rooms|show|count)\b")
 OWN_COMMANDS = f"""
 check
