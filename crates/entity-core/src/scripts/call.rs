@@ -211,7 +211,10 @@ impl HookCall {
                 && !hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_none())
         };
         let first = self.run();
-        let Some(context) = context.filter(|_| has_refused(&first)) else { return first };
+        let Some(context) = context else { return first };
+        if !has_refused(&first) {
+            return first;
+        }
         let second = Self { context: Arc::clone(context), ..first.0.restarted() }.run();
         if has_refused(&second) { first } else { second }
     }
