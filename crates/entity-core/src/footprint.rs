@@ -63,7 +63,7 @@ pub enum Access {
 pub struct Footprint {
     /// The data.
     pub scope: Scope,
-    /// What the stanza does with them.
+    /// The kind of access to the data.
     pub access: Access,
     /// True if its recipient may handle later stanzas first, because it waits for the store or for another entity.
     is_deferred: bool,

@@ -21,7 +21,7 @@ const TIMER_MAX: u64 = 30_000;
 /// The bounds of a [`WaitQueue`].
 #[derive(Debug)]
 pub struct WaitLimits {
-    /// What waits for what, such as "requests that wait for a node's owner". Reports and errors have these words.
+    /// The description of the items in reports and errors, such as "requests that wait for a node's owner".
     pub what: &'static str,
     /// The most items.
     pub count_max: usize,

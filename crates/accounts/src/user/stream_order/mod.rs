@@ -65,7 +65,7 @@ struct InFlightStanza {
     deadline: u64,
 }
 
-/// What finishes a stanza in flight.
+/// The event that finishes a stanza in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum InFlightEnd {
     /// The response with this id.

@@ -43,7 +43,7 @@ enum InputKind {
     AckRequest(u64),
 }
 
-/// What the rest of a stream waits for.
+/// The reason why the rest of a stream is parked.
 #[derive(Debug)]
 pub(super) enum StreamWait {
     ParkedInput,

@@ -38,7 +38,7 @@ pub(crate) struct AccessRequest<'a> {
     pub user: &'a BareJid,
     /// The nickname that the person has, or would have.
     pub nick: &'a str,
-    /// What the person would get.
+    /// The kind of access that is checked.
     pub kind: AccessKind,
     /// The stanza that is parked while a listener waits. If it comes from the person, it has the person's claims.
     pub stanza: &'a Stanza,
