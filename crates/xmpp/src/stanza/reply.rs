@@ -1,7 +1,7 @@
 //! Replies to stanzas.
 
 use super::{IqType, MessageType, PresenceType, Stanza, StanzaType};
-use crate::{StanzaError, ns};
+use crate::{StanzaError, StanzaErrorType, ns};
 use stentor_xml::Element;
 
 impl Stanza {
@@ -30,6 +30,12 @@ impl Stanza {
     #[must_use]
     pub fn error(&self) -> Option<StanzaError> {
         StanzaError::parse(self.child("error", ns::CLIENT)?.root())
+    }
+
+    /// True for an error of the type `wait`, after which the sender should retry (RFC 6120 8.3.2).
+    #[must_use]
+    pub fn is_temporary_error(&self) -> bool {
+        self.is_error() && self.error().is_some_and(|error| error.kind == StanzaErrorType::Wait)
     }
 
     /// The result of an iq, with `to` and `from` swapped and the same id.

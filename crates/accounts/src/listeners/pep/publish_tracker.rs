@@ -210,7 +210,9 @@ impl PublishTracker {
         let own = || self.pending.iter().filter(|publication| is_own(publication));
         let has_acknowledged = own().next().is_some()
             && own().all(|publication| publication.ticks.is_some())
-            && resource.management.as_ref().is_some_and(|management| management.queue.is_empty());
+            && resource.management.as_ref().is_some_and(|management| management.queue.is_empty())
+            // An acknowledgement passes parked stanzas, among which a retry may be.
+            && !resource.has_parked_stanzas();
         if resource.properties.get(PUBLISHES).is_some() && (has_acknowledged || is_closed) {
             self.finish(is_own, effects);
         }
@@ -296,10 +298,12 @@ impl PepView<'_> {
         }
     }
 
-    /// Records the response to a publication.
+    /// Records the response to a publication. A temporary error is none: the client retries, and an earlier attempt may
+    /// have been stored.
     pub(super) fn record_node_response(&mut self, stanza: &Stanza) {
-        let is_response =
-            stanza.kind() == StanzaKind::Iq && matches!(stanza.iq_type(), IqType::Result | IqType::Error);
+        let is_response = stanza.kind() == StanzaKind::Iq
+            && matches!(stanza.iq_type(), IqType::Result | IqType::Error)
+            && !stanza.is_temporary_error();
         if is_response && stanza.from().is_some_and(|from| self.hosts().is_pubsub_service(from.domain())) {
             let name = stanza.to().and_then(Jid::resource).unwrap_or_default();
             self.with_publish_tracker(|tracker, _, out| {

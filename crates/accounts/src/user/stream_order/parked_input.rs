@@ -85,6 +85,11 @@ impl Resource {
         self.in_flight.parked.iter().next().map_or(self.handled, |first| first.before)
     }
 
+    /// True if stanzas of the client wait for its earlier ones.
+    pub(crate) fn has_parked_stanzas(&self) -> bool {
+        !self.in_flight.parked.is_empty() || self.in_flight.stream_wait.is_some()
+    }
+
     /// Parks an `<r/>` behind parked stanzas. Returns false if there are none.
     pub(crate) fn park_ack_request(&mut self, effects: &mut Effects) -> bool {
         let input = ParkedInput { before: self.handled, kind: InputKind::AckRequest(self.attachment) };

@@ -2,12 +2,19 @@
 //! 7.1.3).
 
 use super::*;
+use stentor_engine::EntityEvent;
+use stentor_scenarios::key;
+use stentor_xmpp::{StanzaCondition, ns};
 
-/// Hamlet publishes a reading. The id of the request, and the reading, are always the same.
-fn publishes_reading(scenario: &mut Scenario, item: &str) -> String {
+/// The publication of a reading that is always the same, with this id unless it is empty.
+fn reading(item: &str) -> String {
     let item = if item.is_empty() { String::new() } else { format!(" id='{item}'") };
-    let publish = format!("<publish node='{NODE}'><item{item}>{}</item></publish>", entry("20.5"));
-    set(scenario, HAMLET, "", &publish).remove(0)
+    format!("<publish node='{NODE}'><item{item}>{}</item></publish>", entry("20.5"))
+}
+
+/// Hamlet publishes a reading. The id of the request is always the same.
+fn publishes_reading(scenario: &mut Scenario, item: &str) -> String {
+    set(scenario, HAMLET, "", &reading(item)).remove(0)
 }
 
 fn received(scenario: &mut Scenario) -> usize {
@@ -88,6 +95,53 @@ fn acknowledged_response_ends_deduplication() {
     }
 }
 
+/// The program has sent its retry before the response came. The retry is parked, and the acknowledgement passes it.
+#[test]
+fn parked_retry_is_recognised_after_a_lost_connection() {
+    const ROOM: &str = "tea@rooms.a.example";
+    let mut scenario = with_node(&[]);
+    subscribes(&mut scenario, FRANCISCO);
+    scenario.clear();
+    scenario.enables_sm(HAMLET, true);
+    publishes_reading(&mut scenario, "");
+    scenario.cut_off = Some((scenario.key_of(ROOM), Vec::new()));
+    scenario.sends(HAMLET, &format!("<presence to='{ROOM}/hamlet'><x xmlns='{}'/></presence>", ns::MUC));
+    let list = format!("<query xmlns='{}'/>", ns::DISCO_ITEMS);
+    scenario.sends(HAMLET, &format!("<iq type='get' id='2' to='rooms.a.example'>{list}</iq>"));
+    assert_eq!(set(&mut scenario, HAMLET, "", &reading("")), [""; 0]);
+    scenario.acks(HAMLET, 1);
+    scenario.loses_connection(HAMLET);
+    scenario.resumes(HAMLET, 1);
+    scenario.advance_time(15);
+    assert!(scenario.take(HAMLET).concat().contains("<publish "), "the retry has its response");
+    assert_eq!(received(&mut scenario), 1);
+}
+
+/// The first response is lost, and the retry is refused while the node moves.
+#[test]
+fn temporary_error_does_not_finish_a_publication() {
+    let mut scenario = with_node(&[]);
+    subscribes(&mut scenario, FRANCISCO);
+    scenario.clear();
+    scenario.enables_sm(HAMLET, true);
+    scenario.delayed = Some(Vec::new());
+    for _ in 0..2 {
+        set(&mut scenario, HAMLET, "", &reading(""));
+    }
+    let [(node, first), (_, retry)] = scenario.delayed.take().unwrap().try_into().unwrap();
+    let EntityEvent::Relay(retry) = retry else { panic!("a request is relayed") };
+    scenario.cut_off = Some((key(HAMLET), Vec::new()));
+    scenario.dispatch(node, first);
+    scenario.cut_off = None;
+    let error = retry.error_reply(StanzaCondition::ResourceConstraint.into()).unwrap();
+    scenario.dispatch(key(HAMLET), EntityEvent::Relay(error));
+    scenario.acks(HAMLET, 1);
+    scenario.loses_connection(HAMLET);
+    scenario.connects(HAMLET);
+    publishes_reading(&mut scenario, "");
+    assert_eq!(received(&mut scenario), 1);
+}
+
 /// The request and its retry are delayed on their way to the node, or the node's clock is wrong.
 #[test]
 fn retry_is_recognised_after_any_delay() {
@@ -100,8 +154,7 @@ fn retry_is_recognised_after_any_delay() {
         scenario.clear();
         scenario.delayed = Some(Vec::new());
         for _ in 0..2 {
-            let publish = format!("<publish node='{NODE}'><item>{}</item></publish>", entry("20.5"));
-            assert_eq!(set(&mut scenario, HAMLET, "", &publish), [""; 0]);
+            assert_eq!(set(&mut scenario, HAMLET, "", &reading("")), [""; 0]);
             scenario.advance_time(seconds);
         }
         for (node, request) in scenario.delayed.take().unwrap() {
