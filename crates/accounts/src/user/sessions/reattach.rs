@@ -380,6 +380,8 @@ impl User {
         resource.restore(lost.snapshot);
         resource.is_recorded = self.online.take(resource.name());
         self.resources.push(resource);
+        // Only the leave of a known occupant is retried.
+        self.restore_remote_occupants(now, true, effects);
         self.end_resource(now, self.resources.len() - 1, None, effects);
     }
 }

@@ -271,7 +271,7 @@ fn lost_leave_is_retried_until_confirmed() {
 #[test]
 fn next_owner_retries_a_lost_leave() {
     const ALICE: &str = "alice@a.example";
-    let cases: [fn(&mut Scenario); 3] = [
+    let cases: [fn(&mut Scenario); 5] = [
         |scenario| {
             scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
             scenario.hands_over(ALICE);
@@ -286,6 +286,19 @@ fn next_owner_retries_a_lost_leave() {
         |scenario| {
             scenario.vanishes(A);
             scenario.moves(ALICE);
+        },
+        // The client's session ends while the account is loaded again.
+        |scenario| {
+            scenario.vanishes(A);
+            scenario.reloads(ALICE);
+            scenario.member_dies(ALICE);
+        },
+        // The entity of the domain has refused the leave for now.
+        |scenario| {
+            scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}' type='unavailable'/>"));
+            let busy = error("resource-constraint").replace("cancel", "wait");
+            scenario
+                .arrives(&format!("<presence type='error' from='{OCCUPANT_JID}' to='{A}'>{busy}</presence>"));
         },
     ];
     for (number, leave) in cases.into_iter().enumerate() {

@@ -194,6 +194,10 @@ impl User {
         if self.rooms.remote_occupants.pending_leaves.is_empty() || stanza.kind() != StanzaKind::Presence {
             return;
         }
+        if stanza.is_temporary_error() {
+            // The leave may not have reached the room.
+            return;
+        }
         if let Some((address, client)) = stanza.from().zip(stanza.to()) {
             let is_confirmed = stanza.presence_type() != PresenceType::Available;
             let pending_leaves = self.rooms.remote_occupants.pending_leaves.iter_mut();
