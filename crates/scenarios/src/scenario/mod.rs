@@ -363,6 +363,13 @@ impl Scenario {
         self.run();
     }
 
+    /// Passes on the results of all queries so far. Those of later ones wait for the next call.
+    pub fn finishes_queries(&mut self) {
+        let results = self.held_results.replace(Vec::new());
+        self.events.extend(results.into_iter().flatten());
+        self.run();
+    }
+
     /// Lets time pass, and runs the timers that are due.
     pub fn advance_time(&mut self, seconds: u64) {
         let end = self.now.monotonic + seconds * 1_000;

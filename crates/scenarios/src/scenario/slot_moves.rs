@@ -20,6 +20,9 @@ impl Scenario {
         let key = key(jid);
         self.shells.remove(&key);
         self.timers.retain(|(_, owner, _)| *owner != key);
+        if let Some(results) = &mut self.held_results {
+            results.retain(|(owner, _)| *owner != key);
+        }
     }
 
     /// The entries of a room's log.

@@ -9,7 +9,7 @@
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
-use super::inbox::{DELIVERED_MAX, InboxEntry, is_device_only};
+use super::inbox::{DELIVERED_MAX, is_device_only};
 use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use crate::user::timer::UserTimer;
@@ -309,7 +309,7 @@ impl User {
     pub(crate) fn expect_first_presence(&mut self, index: usize, effects: &mut Effects) -> bool {
         let Some(resource) = self.resources.get(index).filter(|r| r.presence.is_none()) else { return false };
         UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
-        let are_stored = self.inbox.waiting.values().any(|waiting| self.comes_with_presence(waiting, index));
+        let are_stored = self.inbox.waiting.keys().any(|id| self.comes_with_presence(*id, index));
         if are_stored {
             self.await_presence(index);
         }
@@ -317,12 +317,15 @@ impl User {
     }
 
     /// True if the resource would get this entry only after its first presence, even if other streams have it too.
-    fn comes_with_presence(&self, waiting: &InboxEntry, index: usize) -> bool {
+    fn comes_with_presence(&self, id: LogId, index: usize) -> bool {
+        let Some(waiting) = self.inbox.waiting.get(&id) else { return false };
         let is_for_any = |name: &str| {
             let owner = self.resources.iter().enumerate().find(|(_, resource)| resource.name() == name);
             !waiting.is_device_only && owner.is_none_or(|(at, owner)| at != index && owner.session.is_none())
         };
-        !waiting.is_delivered && waiting.addressed_resource.as_deref().is_none_or(is_for_any)
+        !waiting.is_delivered
+            && waiting.addressed_resource.as_deref().is_none_or(is_for_any)
+            && !self.is_for(id, index)
     }
 
     fn await_presence(&mut self, index: usize) {
@@ -337,10 +340,7 @@ impl User {
             let is_new = |resource: &Resource| {
                 resource.presence.is_none() && UserTimer::InitialPresence(resource.attachment).is_set(effects)
             };
-            if self.resources.get(index).is_some_and(is_new)
-                && !self.is_for(id, index)
-                && self.inbox.waiting.get(&id).is_some_and(|waiting| self.comes_with_presence(waiting, index))
-            {
+            if self.resources.get(index).is_some_and(is_new) && self.comes_with_presence(id, index) {
                 self.await_presence(index);
             }
         }

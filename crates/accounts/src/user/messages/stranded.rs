@@ -63,7 +63,7 @@ impl User {
     }
 
     /// Offers a new client the messages to it and to the account that only other streams have, without an acknowledgement.
-    pub(super) fn offer_undelivered(&mut self, index: usize) {
+    pub(crate) fn offer_undelivered(&mut self, index: usize) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let waiting = self.inbox.waiting.iter().filter(|(_, entry)| {
             !entry.is_delivered

@@ -162,6 +162,7 @@ impl User {
         self.record_superseded(now, index, attachment, effects);
         self.emit(now, AccountFact::ClientAwake(resumed.jid.resource()), effects);
         effects.send_to_session(session, ToSession::Resumed(resumed));
+        self.expect_first_presence(index, effects);
         self.continue_catch_up(index, effects);
     }
 

@@ -305,6 +305,7 @@ impl User {
             self.restore_received(index, entry);
         }
         if has_sent {
+            self.offer_undelivered(index);
             self.expect_first_presence(index, effects);
         }
         Some((attachment, InboundReplay { first: handover.confirmed + 1, copies: handover.unconfirmed }))

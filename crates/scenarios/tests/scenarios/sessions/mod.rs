@@ -2,6 +2,7 @@
 
 mod attaching;
 mod logging_in;
+mod login_order;
 mod online;
 mod ordering;
 mod passing;

@@ -135,3 +135,27 @@ fn new_login_gets_the_chats_to_its_address_that_went_to_another_device() {
         assert_eq!(bodies(&mut scenario, ANN), ["1", "2"], "{second_to}");
     }
 }
+
+/// The laptop holds the first chat, and the account moves before the phone has read it from the store.
+#[test]
+fn new_login_gets_chats_in_order_if_its_account_moves_after_its_presence() {
+    const LAPTOP: &str = "ann@a.example/laptop";
+    let mut scenario = Scenario::online(&[ANN, LAPTOP, BOB]);
+    scenario.enables_sm(LAPTOP, true);
+    scenario.closes(ANN);
+    scenario.sends(BOB, &chat("ann@a.example", "1"));
+    scenario.connects(ANN);
+    scenario.enables_sm(ANN, true);
+    scenario.with_slow_queries(
+        |scenario| scenario.sends(ANN, "<presence/>"),
+        |scenario| {
+            scenario.moves("ann@a.example");
+            scenario.attaches(LAPTOP);
+            scenario.attaches(ANN);
+            scenario.gathered("ann@a.example");
+        },
+    );
+    scenario.sends(BOB, &chat(ANN, "2"));
+    scenario.closes(LAPTOP);
+    assert_eq!(bodies(&mut scenario, ANN), ["1", "2"]);
+}
