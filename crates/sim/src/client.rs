@@ -44,6 +44,9 @@ struct ClientBehavior {
 struct SimStream {
     /// The number of the stream among those of this client.
     number: u64,
+    /// When the login began, and the client's first period of accepting messages on this stream.
+    login_began: u64,
+    first_period: u64,
     id: Option<StreamId>,
     /// True if the client has sent `<enable/>`. `is_managed` tells if it has got `<enabled/>`.
     is_counting: bool,
@@ -68,6 +71,7 @@ pub(crate) struct SimClient {
     account: u64,
     behavior: ClientBehavior,
     connection: Option<(u64, ConnectionPhase)>,
+    connected_at: u64,
     /// When it lost the connection of its stream. `closes` tells whether it has closed the stream.
     lost: Option<u64>,
     closes: bool,
@@ -135,6 +139,7 @@ impl SimClient {
             account,
             behavior,
             connection: None,
+            connected_at: 0,
             lost: None,
             closes: false,
             process_id: sim.current_process,
@@ -356,6 +361,7 @@ impl SimClient {
         self.process_id = process_id;
         sim.connections += 1;
         self.connection = Some((sim.connections, ConnectionPhase::Binding));
+        self.connected_at = sim.queue.now();
         self.inbox.clear();
         let user = EntityKey::User(account(self.account));
         let ClientBehavior { read_delay_max, uses_sm, has_early_presence, .. } = self.behavior;

@@ -67,6 +67,9 @@ pub(crate) struct MessageHistory {
     entries: HashMap<EntryPosition, SimMessageId>,
     /// The last message that was first delivered without delay, by sending client, its stream, and receiving client.
     order: BTreeMap<(usize, u64, usize), u64>,
+    /// The latest message that was delivered in any way, by sending client and its stream, and receiving client and its
+    /// stream.
+    latest: BTreeMap<[(usize, u64); 2], u64>,
     forwarded: BTreeSet<ForwardId>,
     confirmed: BTreeSet<ForwardId>,
     /// The last committed batch of each lane.
@@ -129,6 +132,7 @@ impl MessageHistory {
             connected: BTreeMap::new(),
             entries: HashMap::new(),
             order: BTreeMap::new(),
+            latest: BTreeMap::new(),
             forwarded: BTreeSet::new(),
             confirmed: BTreeSet::new(),
             lanes: BTreeMap::new(),

@@ -6,6 +6,9 @@ use crate::context::{FromClient, FromServer, MemberEvent, SimContext, SimMessage
 use crate::history::ObservedDelivery;
 use stentor_xmpp::{FullJid, IqType, PresenceType, Stanza, StanzaCounter, StanzaKind, ns};
 
+/// Milliseconds for which the server certainly waits for a new client's presence, whatever the rate of its clock.
+const FIRST_PRESENCE_WAIT: u64 = 2_500;
+
 impl SimClient {
     /// Handles input of a connection, or stores it while the client is silent or slow.
     pub(crate) fn read(&mut self, connection: u64, input: FromServer, sim: &mut SimContext) {
@@ -106,7 +109,12 @@ impl SimClient {
         sim.history.record_stream(self.index, self.streams);
         self.period += 1;
         self.room_state = None;
-        self.stream = Some(SimStream { number: self.streams, ..SimStream::default() });
+        self.stream = Some(SimStream {
+            number: self.streams,
+            login_began: self.connected_at,
+            first_period: self.period,
+            ..SimStream::default()
+        });
         self.jid = Some(jid);
         self.is_ready = false;
         self.has_own_presence = false;
@@ -229,6 +237,14 @@ impl SimClient {
         if stanza.is_error() {
             sim.history.error(delivery, &mut sim.coverage);
         } else {
+            let is_in_time =
+                self.has_own_presence || sim.queue.now() < stream.login_began + FIRST_PRESENCE_WAIT;
+            if let Some(jid) = &self.jid
+                && is_in_time
+                && self.period == stream.first_period
+            {
+                sim.history.check_position(delivery, jid);
+            }
             sim.history.receive(delivery, &mut sim.coverage);
         }
     }

@@ -3,6 +3,7 @@
 use super::MessageHistory;
 use crate::context::SimMessageId;
 use crate::coverage::Coverage;
+use stentor_xmpp::FullJid;
 
 /// A delivery, as the client saw it.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +16,25 @@ pub(crate) struct ObservedDelivery {
 }
 
 impl MessageHistory {
+    /// Checks that stored and live messages reach a stream in order. The client with this address must have accepted
+    /// messages since its login. Call it before [`Self::receive`].
+    ///
+    /// A repeat has no position, and neither has a message to another device (`docs/promise.md`).
+    pub(crate) fn check_position(&mut self, delivery: ObservedDelivery, jid: &FullJid) {
+        let ObservedDelivery { id, client, stream, .. } = delivery;
+        let Some(message) = self.messages.get(&id) else { return };
+        let is_its_own = message.to.as_ref().is_some_and(|to| to.is_bare() || to.as_str() == jid.as_str());
+        if !self.stores_messages || !is_its_own || message.is_unconfirmed {
+            return;
+        }
+        let latest = self.latest.entry([(id.client, message.stream), (client, stream)]).or_default();
+        let before = *latest;
+        *latest = id.n.max(before);
+        if before > id.n && message.received.is_empty() {
+            self.violate(format!("client {client} got the stored {id} after {before} in stream {stream}"));
+        }
+    }
+
     /// A client received a message.
     pub(crate) fn receive(&mut self, delivery: ObservedDelivery, coverage: &mut Coverage) {
         let ObservedDelivery { id, client, stream, is_delayed } = delivery;

@@ -191,3 +191,22 @@ fn duplicate_or_reordered_script_message_is_detected() {
         assert_eq!(ending.map(|(_, ending)| ending), expected);
     }
 }
+
+#[test]
+fn stored_message_behind_a_later_one_is_detected() {
+    let jid = account(1).with_resource("phone").unwrap();
+    let other_device = account(1).with_resource("laptop").unwrap().to_jid();
+    for (to, is_violation) in [(account(1).to_jid(), true), (jid.to_jid(), true), (other_device, false)] {
+        let mut history = MessageHistory::new(true, 1_000);
+        let id = |n| SimMessageId { client: SENDER, n };
+        history.send(id(1), 1, account(0), to.clone(), Vec::new(), 0);
+        history.send(id(2), 1, account(0), jid.to_jid(), Vec::new(), 0);
+        for n in [2, 1] {
+            history.check_position(
+                ObservedDelivery { id: id(n), client: RECEIVER, stream: 1, is_delayed: true },
+                &jid,
+            );
+        }
+        assert_eq!(history.violation().is_some(), is_violation, "{to}");
+    }
+}
