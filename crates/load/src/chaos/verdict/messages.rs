@@ -124,7 +124,7 @@ pub(super) fn check_arrivals(history: &RunHistory, findings: &mut CheckFindings)
                 let (order, other) = before.unwrap_or_default();
                 let what =
                     || format!("{jid} got it before message {other}, which the same client sent earlier");
-                findings.expect(InvariantCheck::OutOfOrder, order <= arrival.order, Some(number), what);
+                findings.expect_order(order <= arrival.order, number, other, what);
             }
         }
     }

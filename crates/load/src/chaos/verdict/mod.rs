@@ -203,6 +203,8 @@ struct CheckFindings {
     permitted_duplicates: u64,
     /// The message of each lost delivery, and the archive in which the client would look for it.
     missed: Vec<(usize, ArchiveOwner)>,
+    /// For each message that came too early, one that it has overtaken.
+    overtaken: BTreeMap<usize, usize>,
 }
 
 impl CheckFindings {
@@ -218,6 +220,14 @@ impl CheckFindings {
         if !holds {
             self.violations.push((check, message, what()));
         }
+    }
+
+    /// Counts a case of [`InvariantCheck::OutOfOrder`]: the message has to come after the `earlier` one.
+    fn expect_order(&mut self, holds: bool, message: usize, earlier: usize, what: impl FnOnce() -> String) {
+        if !holds {
+            self.overtaken.insert(message, earlier);
+        }
+        self.expect(InvariantCheck::OutOfOrder, holds, Some(message), what);
     }
 
     /// Counts a case of [`InvariantCheck::Lost`]. The client can look for the message in `archive`.
@@ -263,7 +273,10 @@ impl CheckFindings {
                 None => true,
             };
             if is_new_kind && result.examples.len() < EXAMPLES_MAX {
-                let life = number.map(|number| trace::message_trace(history, number)).unwrap_or_default();
+                let overtaken = number.and_then(|number| self.overtaken.get(&number));
+                let traced =
+                    overtaken.filter(|_| check == InvariantCheck::OutOfOrder).into_iter().chain(number);
+                let life = traced.flat_map(|number| trace::message_trace(history, *number)).collect();
                 result.examples.push(InvariantViolation { what: what.clone(), life });
             }
         }

@@ -80,7 +80,7 @@ pub(super) fn check_order(history: &RunHistory, findings: &mut CheckFindings) {
                 let (before, other) = latest.insert(occupant_session, (*order, number)).unwrap_or_default();
                 let jid = history.topology.device_jid(history.device_of(*stream));
                 let what = || format!("{jid} got it before message {other}, which the room has first");
-                findings.expect(InvariantCheck::OutOfOrder, before <= *order, Some(number), what);
+                findings.expect_order(before <= *order, number, other, what);
             }
         }
     }
