@@ -8,7 +8,7 @@ use super::sessions::Resource;
 use crate::user::UserContinuation;
 use std::collections::VecDeque;
 use std::fmt;
-use stentor_engine::{Effects, ForwardOutcome, Now, QueryResult, RequestId, StoreQuery};
+use stentor_engine::{Effects, EntityEvent, ForwardOutcome, Now, QueryResult, RequestId, StoreQuery};
 use stentor_entity_core::protocol::operators::OPERATOR_ID_PREFIX;
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::state::lazy_box::ConstEmpty;
@@ -391,6 +391,18 @@ impl User {
         })
     }
 
+    /// The requests of others that wait for the store or the lock, for the user that is loaded in the place of this one.
+    /// Sessions hand over their own.
+    pub(crate) fn pending_requests_of_others(&self) -> Vec<EntityEvent> {
+        let suspended = self.queries.iter().filter_map(|continuation| match continuation {
+            UserContinuation::Request(suspended) => Some((suspended.origin, &suspended.stanza)),
+            _ => None,
+        });
+        let queued = self.pending_iqs.lock_queue.iter().map(|(origin, stanza, _)| (*origin, stanza));
+        let of_others = suspended.chain(queued).filter(|(origin, _)| *origin == RequestOrigin::Other);
+        of_others.map(|(_, stanza)| EntityEvent::Relay(stanza.clone())).collect()
+    }
+
     /// Continues a request with the results of its store queries.
     pub(super) fn resume_request(
         &mut self,
@@ -447,6 +459,7 @@ impl User {
                 let text = format!(
                     "At most {WAITING_MAX} requests, or {WAITING_BYTES_MAX} bytes, can be pending. Try again later."
                 );
+                effects.limit_reached(text.clone());
                 stanza.error_reply(StanzaError::new(StanzaCondition::ResourceConstraint).with_text(text))
             }
             Ok(HandlerResponse::Exclusive(handler)) => {

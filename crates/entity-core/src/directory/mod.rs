@@ -3,7 +3,7 @@
 //!
 //! - [`ReportQueue`] collects the reports of rooms or nodes in batches. One query reads what a batch replaces.
 //! - [`DirectoryIndex`] keeps the list of public entries and the counts. It builds them for a store that has none.
-//! - [`RequestQueue`] holds requests until the reports before them are applied, and the store has responded.
+//! - [`RequestQueue`] parks requests until the reports before them are applied, and the store has responded.
 //! - [`DirectoryPager`] reads one page.
 //! - [`ParkedResponses`] lets a room or node confirm a change only when its service has the report.
 

@@ -51,9 +51,13 @@ impl<R, S> RequestQueue<R, S> {
         self.len() == 0
     }
 
-    /// True if no further request may be added.
-    pub fn is_full(&self) -> bool {
-        self.len() >= QUEUED_MAX
+    /// True if a further request may be added. Otherwise the limit is reported.
+    pub fn check_capacity(&self, effects: &mut Effects) -> bool {
+        let has_capacity = self.len() < QUEUED_MAX;
+        if !has_capacity {
+            effects.limit_reached(format!("The limit of pending requests to a service is {QUEUED_MAX}."));
+        }
+        has_capacity
     }
 
     /// All requests.

@@ -112,7 +112,13 @@ impl CreatorNodeCounts {
 
 impl NodeService {
     /// Runs the checks that need no records, and queues the request for the next batch.
-    pub(super) fn create(&mut self, now: Now, stanza: &Stanza, payload: &Element) -> Result<(), StanzaError> {
+    pub(super) fn create(
+        &mut self,
+        now: Now,
+        stanza: &Stanza,
+        payload: &Element,
+        effects: &mut Effects,
+    ) -> Result<(), StanzaError> {
         let from = stanza.from().ok_or(StanzaCondition::BadRequest)?;
         let creator = from.to_bare();
         let is_account = from.local().is_some() && self.hosts.get(from.domain()).is_some();
@@ -133,6 +139,9 @@ impl NodeService {
         let node = address::node_address(&self.service, &name)
             .ok_or(PubSubError::TooBig("The name of a node", NAME_BYTES_MAX))?;
         if self.creations.queued.len() >= CREATIONS_MAX {
+            effects.limit_reached(format!(
+                "The limit of nodes that wait for their creation is {CREATIONS_MAX}."
+            ));
             return Err(PubSubError::Busy(CREATIONS_MAX).into());
         }
         let reports_before = self.reports.received_count();

@@ -141,12 +141,17 @@ impl NodeService {
                     RsmRequest::parse(payload.child("set", ns::RESULT_SETS), PAGE_MAX, |node| {
                         Ok(node.into())
                     })?;
-                self.enqueue(NodeServiceRequest::Nodes(
-                    stanza.clone(),
-                    DirectoryPager::new(PageSource::public(&self.index), rsm_request),
-                ))
+                self.enqueue(
+                    NodeServiceRequest::Nodes(
+                        stanza.clone(),
+                        DirectoryPager::new(PageSource::public(&self.index), rsm_request),
+                    ),
+                    effects,
+                )
             }
-            (ns::PUBSUB, false, "create") => self.create(now, stanza, payload).map(|()| IqResponse::Deferred),
+            (ns::PUBSUB, false, "create") => {
+                self.create(now, stanza, payload, effects).map(|()| IqResponse::Deferred)
+            }
             (ns::PUBSUB, true, "subscriptions" | "affiliations") => self.look_up(stanza, payload, effects),
             (ns::PUBSUB, true, "default") => Ok(default_response(ns::PUBSUB, &default_options())),
             (ns::PUBSUB_OWNER, true, "default") => Ok(default_response(
@@ -163,8 +168,8 @@ impl NodeService {
     }
 
     /// Queues a request until its turn.
-    pub(super) fn enqueue(&mut self, request: NodeServiceRequest) -> IqResult {
-        if self.requests.is_full() {
+    pub(super) fn enqueue(&mut self, request: NodeServiceRequest, effects: &mut Effects) -> IqResult {
+        if !self.requests.check_capacity(effects) {
             return Err(PubSubError::Busy(QUEUED_MAX).into());
         }
         self.requests.push(request, &self.reports);

@@ -70,11 +70,14 @@ impl NodeService {
             self.forward_to_shard(&who, EntityEvent::Relay(stanza.clone()), effects);
             return Ok(IqResponse::Deferred);
         }
-        self.enqueue(NodeServiceRequest::UserRelations(RelationLookup {
-            stanza: stanza.clone(),
-            who,
-            page: rsm_request,
-        }))
+        self.enqueue(
+            NodeServiceRequest::UserRelations(RelationLookup {
+                stanza: stanza.clone(),
+                who,
+                page: rsm_request,
+            }),
+            effects,
+        )
     }
 
     /// Sends an event to the shard that stores a person's relations.

@@ -146,7 +146,7 @@ impl RoomService {
 
     fn enqueue(&mut self, request: RoomServiceRequest, effects: &mut Effects) {
         let searcher = request.searcher();
-        let (what, max) = if self.requests.is_full() && request.request_id.is_none() {
+        let (what, max) = if request.request_id.is_none() && !self.requests.check_capacity(effects) {
             ("pending requests", QUEUED_MAX)
         } else if searcher.is_some()
             && self.requests.iter().filter(|queued| queued.searcher() == searcher).count() >= SEARCHES_MAX

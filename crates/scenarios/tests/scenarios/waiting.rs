@@ -1,4 +1,4 @@
-//! Each use of the wait queue, against a timeout, an overflow, a move and a crash. Each request gets one response.
+//! Each queue of parked requests, against a timeout, an overflow, a move and a crash. Each request gets one response.
 
 use stentor_engine::{EntityCommand, EntityEvent, EntityKey, InboundDelivery, RequestId};
 use stentor_entity_core::node_model::address::node_address;
@@ -32,6 +32,8 @@ enum Route {
     Relay,
     /// The same, while the store is slow.
     SlowStore,
+    /// The same, to a queue that waits only for the store, and so has no deadline.
+    OnlyStore,
     Client,
     /// From another server. Here the replies to its stream are counted.
     Stream,
@@ -46,7 +48,7 @@ struct QueueUse {
     route: Route,
 }
 
-const USES: [QueueUse; 8] = [
+const USES: [QueueUse; 11] = [
     QueueUse { name: "owner's roster", prepare: silent_roster, request: read_items, route: Route::Relay },
     QueueUse {
         name: "check of subscribers",
@@ -60,6 +62,14 @@ const USES: [QueueUse; 8] = [
     QueueUse { name: "joins", prepare: silent_occupant, request: take_nickname, route: Route::Relay },
     QueueUse { name: "client's input", prepare: lost_change, request: list_rooms, route: Route::Client },
     QueueUse { name: "stream's requests", prepare: silent_roster, request: read_items, route: Route::Stream },
+    QueueUse {
+        name: "account's lock",
+        prepare: create_personal_node,
+        request: subscribe_to_owner,
+        route: Route::OnlyStore,
+    },
+    QueueUse { name: "list of rooms", prepare: room_service, request: list_rooms, route: Route::OnlyStore },
+    QueueUse { name: "list of nodes", prepare: node_service, request: list_nodes, route: Route::OnlyStore },
 ];
 
 fn iq(kind: &str, to: &str, payload: &str) -> String {
@@ -94,6 +104,15 @@ fn list_rooms() -> String {
     iq("get", "rooms.a.example", "<query xmlns='http://jabber.org/protocol/disco#items'/>")
 }
 
+fn list_nodes() -> String {
+    iq("get", SERVICE, "<query xmlns='http://jabber.org/protocol/disco#items'/>")
+}
+
+fn subscribe_to_owner() -> String {
+    let subscribe = format!("<subscribe node='n' jid='{}'/>", bare(SENDER));
+    iq("set", bare(OWNER).as_str(), &format!("<pubsub xmlns='{PUBSUB}'>{subscribe}</pubsub>"))
+}
+
 fn name_room(name: &str) -> String {
     iq("set", ROOM, &format!("<query xmlns='{MUC}#owner'>{}</query>", form("muc#roomconfig_roomname", name)))
 }
@@ -102,6 +121,23 @@ fn create_node(scenario: &mut Scenario) -> EntityKey {
     scenario
         .sends(OWNER, &iq("set", SERVICE, &format!("<pubsub xmlns='{PUBSUB}'><create node='n'/></pubsub>")));
     EntityKey::Node(node_address(&bare(SERVICE), "n").unwrap())
+}
+
+fn create_personal_node(scenario: &mut Scenario) -> EntityKey {
+    let create = format!("<create node='n'/><configure>{}</configure>", form("pubsub#access_model", "open"));
+    scenario.sends(
+        OWNER,
+        &iq("set", bare(OWNER).as_str(), &format!("<pubsub xmlns='{PUBSUB}'>{create}</pubsub>")),
+    );
+    key(OWNER)
+}
+
+fn room_service(_: &mut Scenario) -> EntityKey {
+    EntityKey::Service(bare("rooms.a.example"))
+}
+
+fn node_service(_: &mut Scenario) -> EntityKey {
+    EntityKey::Service(bare(SERVICE))
 }
 
 fn subscribe(scenario: &mut Scenario) {
@@ -177,7 +213,7 @@ fn send(scenario: &mut Scenario, entity: &EntityKey, queue_use: &QueueUse, count
             |sender: &str| Stanza::parse(&xml.replacen(' ', &format!(" from='{sender}' "), 1)).unwrap();
         match queue_use.route {
             Route::Client => scenario.sends(SENDER, &xml),
-            Route::Relay | Route::SlowStore => {
+            Route::Relay | Route::SlowStore | Route::OnlyStore => {
                 scenario.dispatch(entity.clone(), EntityEvent::Relay(from(SENDER)))
             }
             Route::Stream => {
@@ -231,18 +267,14 @@ fn check(queue_use: &QueueUse, fault: Fault) {
         cause(scenario);
         is_reported = !scenario.limits_reached.is_empty();
     };
-    if queue_use.route == Route::SlowStore {
+    if matches!(queue_use.route, Route::SlowStore | Route::OnlyStore) {
         scenario.with_slow_queries(start, inject);
     } else {
         start(&mut scenario);
         inject(&mut scenario);
     }
-    assert_eq!(
-        is_reported,
-        matches!(fault, Fault::Timeout | Fault::Overflow),
-        "{:?}",
-        scenario.limits_reached
-    );
+    let has_expired = fault == Fault::Timeout && queue_use.route != Route::OnlyStore;
+    assert_eq!(is_reported, has_expired || fault == Fault::Overflow, "{:?}", scenario.limits_reached);
     scenario.advance_time(LONGEST_WAIT);
     if queue_use.route == Route::Stream {
         assert_eq!(scenario.take_replies().len(), count);

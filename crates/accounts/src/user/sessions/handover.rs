@@ -8,6 +8,7 @@ use stentor_xmpp::{PresenceType, Stanza};
 impl User {
     /// Asks the sessions to attach again. Returns the first events for the next user.
     pub(crate) fn into_takeover_events(self, effects: &mut Effects) -> Vec<EntityEvent> {
+        let mut events = VecDeque::from(self.pending_requests_of_others());
         let mut expected = Vec::new();
         let last_attachment = self.last_attachment;
         let mut awaits_reattach = false;
@@ -24,11 +25,10 @@ impl User {
             let snapshot = ResourceSnapshot { presence: Some(presence), ..ResourceSnapshot::default() };
             expected.push(ExpectedResource { session: None, jid, snapshot });
         }
-        let mut events = VecDeque::new();
         if let Some(reattach) = self.reattach {
             awaits_reattach = reattach.is_open;
             expected.extend(reattach.expected.into_iter().chain(reattach.lost));
-            events = reattach.parked;
+            events.extend(reattach.parked);
         }
         let takeover_state =
             TakeoverState { awaits_reattach, is_graceful: false, last_attachment, resources: expected };

@@ -72,6 +72,9 @@ impl User {
             }
             // If as many events wait as a gate admits, further ones are refused, if they can be.
             _ if event.is_gated() && reattach.parked.len() >= ENTITY_EVENTS_MAX as usize => {
+                effects.limit_reached(format!(
+                    "The limit of events that wait for an account's sessions is {ENTITY_EVENTS_MAX}."
+                ));
                 self.reject_unavailable(event, effects);
             }
             _ => {
