@@ -113,6 +113,11 @@ impl Effects {
         Self::default()
     }
 
+    /// Lets other write sets pass the writes of this event ([`crate::WriteSet::is_background`]).
+    pub fn mark_as_background(&mut self) {
+        self.is_background = true;
+    }
+
     /// Writes a record, whatever its earlier value.
     pub fn put(&mut self, collection: Collection, key: impl Into<Box<str>>, value: impl Into<Bytes>) {
         let key = key.into();

@@ -1,13 +1,16 @@
 //! The rule of the engine: no effect is sent before the writes on which it depends are on disk.
 
+mod lost_entity;
+
 use crate::timers::{TimerTable, WakeUpOutcome};
 use crate::{
-    CommandReply, CommitOffer, Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, OfferRole,
-    OutgoingEffect, PeerCommand, QueryResult, RetireReason, SessionKey, StoreQuery, ToSession, WriteSet,
+    CommitOffer, Effects, Entity, EntityEvent, EntityKey, Epoch, InjectedBugs, Now, OfferRole,
+    OutgoingEffect, QueryResult, RetireReason, StoreQuery, ToSession, WriteSet,
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use lost_entity::{LostEntityCleanup, deduplicate_requests, release_final_responses};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaKind, StreamCondition, StreamError};
+use stentor_xmpp::{Stanza, StreamCondition, StreamError};
 
 /// The instructions of a shell to its caller, in order.
 #[derive(Debug)]
@@ -113,8 +116,6 @@ impl<E: Entity> Shell<E> {
             _ => None,
         };
         let mut effects = self.new_effects(now);
-        effects.is_background = matches!((&self.key, &event), (EntityKey::User(_), EntityEvent::Forward(forward))
-            if matches!(forward.name.sender, EntityKey::Node(_)));
         self.entity.handle(now, event, &mut effects);
         if let Some(why) = self.retire_reason {
             // The entity must finish any work that this event has deferred, because there is no later chance.
@@ -201,25 +202,8 @@ impl<E: Entity> Shell<E> {
         let mut events = VecDeque::from(entity.hand_over(&mut effects));
         events.extend(relayed.into_iter().map(|(_, stanza)| EntityEvent::Relay(stanza)));
         events.extend(loading.into_iter().flatten());
-        // A parked request can be among the relayed stanzas too.
-        let mut repeated = BTreeSet::new();
-        events.retain(|event| match event {
-            EntityEvent::Relay(stanza) if stanza.is_request() => {
-                repeated.insert((stanza.from().cloned(), stanza.id().map(str::to_owned), stanza.to_bytes()))
-            }
-            _ => true,
-        });
-        // The response to a client's request that is not handled again depends on no lost write.
-        let is_final = |effect: &mut OutgoingEffect| match effect {
-            OutgoingEffect::Event(EntityKey::User(_), EntityEvent::Relay(stanza)) => {
-                let is_answered = |(from, id, _): &(Option<Jid>, Option<String>, _)| {
-                    (from.as_ref(), id.as_deref()) == (stanza.to(), stanza.id())
-                };
-                stanza.kind() == StanzaKind::Iq && !stanza.is_request() && !repeated.iter().any(is_answered)
-            }
-            _ => false,
-        };
-        out.extend(effects.outgoing.extract_if(.., is_final).map(ShellOutput::Send));
+        let repeated = deduplicate_requests(&mut events);
+        release_final_responses(&mut effects, &repeated, out);
         lost.apply_effects(effects, out);
         lost.notify_sessions(|| ToSession::Reattach, out);
         self.loading = Some(events);
@@ -340,87 +324,4 @@ impl QueryTokens {
             event => Some(event),
         }
     }
-}
-
-/// Handles the messages of a lost entity that were not sent.
-#[derive(Default)]
-struct LostEntityCleanup {
-    /// Sessions that are attached, or for which a message was waiting.
-    sessions: BTreeSet<SessionKey>,
-    /// The sessions that were asked to end.
-    ended: BTreeSet<SessionKey>,
-}
-
-impl LostEntityCleanup {
-    fn drop_held(&mut self, held: VecDeque<(u64, OutgoingEffect)>, out: &mut Vec<ShellOutput>) {
-        for (_, effect) in held {
-            self.handle_outgoing(effect, out);
-        }
-    }
-
-    fn apply_effects(&mut self, effects: Effects, out: &mut Vec<ShellOutput>) {
-        for outgoing in effects.outgoing {
-            self.handle_outgoing(outgoing, out);
-        }
-    }
-
-    fn handle_outgoing(&mut self, effect: OutgoingEffect, out: &mut Vec<ShellOutput>) {
-        match effect {
-            // The resource is offline regardless of the commit's outcome, and this presence would not be sent again.
-            OutgoingEffect::Event(_, EntityEvent::Relay(ref stanza)) if is_unavailable(stanza) => {
-                out.push(ShellOutput::Send(effect))
-            }
-            OutgoingEffect::Broadcast(ref broadcast) if is_unavailable(broadcast.stanza()) => {
-                out.push(ShellOutput::Send(effect))
-            }
-            OutgoingEffect::Session(session, ToSession::End(_)) => {
-                self.ended.insert(session);
-                out.push(ShellOutput::Send(effect));
-            }
-            // The session never gets this message, so it is notified at the end.
-            OutgoingEffect::Session(session, _) => {
-                self.sessions.insert(session);
-            }
-            OutgoingEffect::Reply(request_id, _) => {
-                out.push(ShellOutput::Send(OutgoingEffect::Reply(request_id, CommandReply::Failed)))
-            }
-            // Nobody else would close the connection.
-            OutgoingEffect::Peer(PeerCommand::Close(_)) => out.push(ShellOutput::Send(effect)),
-            OutgoingEffect::Event(..)
-            | OutgoingEffect::Broadcast(_)
-            | OutgoingEffect::Query(..)
-            | OutgoingEffect::DeriveKeys(..)
-            | OutgoingEffect::Call(_)
-            | OutgoingEffect::Peer(_)
-            | OutgoingEffect::AbuseReport(_)
-            | OutgoingEffect::LimitReached(_)
-            | OutgoingEffect::Unreadable(_) => {}
-        }
-    }
-
-    /// Handles events that the entity never gets.
-    fn drop_events(&mut self, events: VecDeque<EntityEvent>, out: &mut Vec<ShellOutput>) {
-        for event in events {
-            match event {
-                EntityEvent::Session(session, _) => {
-                    self.sessions.insert(session);
-                }
-                EntityEvent::Command(request_id, _) => {
-                    out.push(ShellOutput::Send(OutgoingEffect::Reply(request_id, CommandReply::Failed)))
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Sends this message once to each session that was not asked to end.
-    fn notify_sessions(&self, message: impl Fn() -> ToSession, out: &mut Vec<ShellOutput>) {
-        for session in self.sessions.difference(&self.ended) {
-            out.push(ShellOutput::Send(OutgoingEffect::Session(*session, message())));
-        }
-    }
-}
-
-fn is_unavailable(stanza: &Stanza) -> bool {
-    stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Unavailable
 }

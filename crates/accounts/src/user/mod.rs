@@ -219,8 +219,13 @@ impl Entity for User {
         if self.is_unreadable {
             return self.reject_unavailable(event, effects);
         }
-        if matches!(event, EntityEvent::MemberLost { .. }) {
-            self.recheck_remote_rooms(now, None, effects);
+        match &event {
+            EntityEvent::MemberLost { .. } => self.recheck_remote_rooms(now, None, effects),
+            // Chats go before the notifications of nodes.
+            EntityEvent::Forward(forward) if matches!(forward.name.sender, EntityKey::Node(_)) => {
+                effects.mark_as_background()
+            }
+            _ => {}
         }
         if let Some(event) = self.park_during_reattach(now, event, effects) {
             self.notify_lost_resources(now, effects);
