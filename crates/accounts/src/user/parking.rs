@@ -59,7 +59,6 @@ impl User {
                 resource.is_leaving = true;
             }
         }
-        let event = self.parked.pass_or_hold(event, &self.hosts)?;
         self.parked.pass_or_park(event, &self.hosts, effects)
     }
 
@@ -82,8 +81,8 @@ impl User {
         for stanza in overdue {
             self.receive(now, stanza, false, effects);
         }
-        if self.parked.update_room_hold(now) {
-            UserTimer::RoomHold.set(PRIVATE_MESSAGE, effects);
+        if self.parked.update_room_deadline(now) {
+            UserTimer::ParkedRoomStanzas.set(PRIVATE_MESSAGE, effects);
         }
     }
 

@@ -24,7 +24,7 @@ pub(crate) enum UserTimer {
     /// Ends the wait of a client's parked input.
     ParkedInput,
     /// Ends the wait of a room's stanzas behind a parked private message.
-    RoomHold,
+    ParkedRoomStanzas,
     /// Removes settled entries of received messages from the log.
     SettleReceived,
     /// Removes settled entries of sent messages from the log.
@@ -79,7 +79,7 @@ impl UserTimer {
             Self::Retry => RETRY_TIMER,
             Self::Pace => 20,
             Self::Order => 27,
-            Self::RoomHold => 28,
+            Self::ParkedRoomStanzas => 28,
             Self::ParkedInput => 29,
             Self::SettleReceived => 1,
             Self::Reattach => 2,
@@ -104,7 +104,7 @@ impl UserTimer {
             RETRY_TIMER => Self::Retry,
             20 => Self::Pace,
             27 => Self::Order,
-            28 => Self::RoomHold,
+            28 => Self::ParkedRoomStanzas,
             29 => Self::ParkedInput,
             1 => Self::SettleReceived,
             2 => Self::Reattach,
@@ -138,7 +138,7 @@ impl User {
             UserTimer::Order => self.on_order_timer(now, effects),
             UserTimer::ParkedInput => self.expire_input(now, effects),
             // Parked stanzas are checked after each event.
-            UserTimer::RoomHold => {}
+            UserTimer::ParkedRoomStanzas => {}
             UserTimer::SettleReceived => self.settle_received(now, effects),
             UserTimer::SettleSent => self.write_settled_sent(now, effects),
             UserTimer::Reattach => self.on_reattach_timeout(now, effects),

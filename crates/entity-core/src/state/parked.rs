@@ -2,8 +2,8 @@
 //! same sender are queued behind them.
 //!
 //! A local room is not one sender. Its stanzas pass a parked private message or invitation, until one is from that
-//! message's author. That one is held, and so are the room's later stanzas, because the room's order must be kept too. So
-//! that a slow listener cannot silence the room, the hold ends after [`timeouts::PRIVATE_MESSAGE`].
+//! message's author. That one is parked, and so are the room's later stanzas, because the room's order must be kept too. So
+//! that a slow listener cannot silence the room, they wait at most for [`timeouts::PRIVATE_MESSAGE`].
 
 use super::FilterVerdict;
 use super::wait_queue::{ParkedRequest, refuse};
@@ -44,21 +44,21 @@ pub struct ParkedQueue {
     pub client: Option<ParkedClient>,
     pub events: VecDeque<EntityEvent>,
     bytes: usize,
-    /// True if stanzas of a local room are held here.
-    holds_room: bool,
+    /// True if stanzas of a local room wait here.
+    has_room_stanzas: bool,
 }
 
 /// The queues of an entity, one for each sender. Listeners limit their number by limiting their own requests.
 #[derive(Debug, Default)]
 pub struct ParkedStanzas {
     queues: Vec<ParkedQueue>,
-    /// When the hold of rooms' stanzas ends, on the monotonic clock. It is not part of a queue, because each further
+    /// When the stanzas of rooms stop waiting, on the monotonic clock. It is not part of a queue, because each further
     /// private message starts a new one.
-    room_hold_until: Option<u64>,
+    room_deadline: Option<u64>,
 }
 
 impl ConstEmpty for ParkedStanzas {
-    const EMPTY: &'static Self = &Self { queues: Vec::new(), room_hold_until: None };
+    const EMPTY: &'static Self = &Self { queues: Vec::new(), room_deadline: None };
 }
 
 /// True if another server's stream has put one stanza right behind the other. Then it cannot be decided before that one,
@@ -101,11 +101,11 @@ impl ParkedQueue {
     }
 
     /// True if a stanza of a local room has to wait here.
-    fn must_hold(&self, stanza: &Stanza) -> bool {
+    fn must_wait(&self, stanza: &Stanza) -> bool {
         let is_by_author = |earlier: &Stanza| has_same_author(earlier, stanza);
         self.client.is_none()
             && stanza.from().is_some_and(|from| from.bare() == self.from.bare())
-            && (self.holds_room || self.events.iter().filter_map(EntityEvent::stanza).any(is_by_author))
+            && (self.has_room_stanzas || self.events.iter().filter_map(EntityEvent::stanza).any(is_by_author))
     }
 
     fn is_full(&self, hosts: &Hosts) -> bool {
@@ -117,17 +117,17 @@ impl ParkedQueue {
         self.events.push_back(event);
     }
 
-    /// Moves the held stanzas of a room to `released`. The first event is the one that waits for the listener.
+    /// Moves the stanzas of a room to `released`. The first event is the one that waits for the listener.
     fn release_room(&mut self, hosts: &Hosts, released: &mut Vec<Stanza>) {
-        if !std::mem::take(&mut self.holds_room) {
+        if !std::mem::take(&mut self.has_room_stanzas) {
             return;
         }
         let followers = self.events.split_off(1);
         self.bytes = 0;
         for event in followers {
-            let is_held = is_from_local_room(&event, hosts);
+            let is_of_room = is_from_local_room(&event, hosts);
             match event {
-                EntityEvent::Relay(stanza) if is_held => released.push(stanza),
+                EntityEvent::Relay(stanza) if is_of_room => released.push(stanza),
                 event => self.push(event),
             }
         }
@@ -171,7 +171,7 @@ impl ParkedStanzas {
             client: None,
             events: [EntityEvent::Relay(stanza.clone())].into(),
             bytes: 0,
-            holds_room: false,
+            has_room_stanzas: false,
         });
     }
 
@@ -194,7 +194,13 @@ impl ParkedStanzas {
     /// Starts a queue with an event of the session of the client `from`.
     pub fn park_session_event(&mut self, client: ParkedClient, from: Jid, event: FromSession) {
         let events = [EntityEvent::Session(client.session, event)].into();
-        self.queues.push(ParkedQueue { from, client: Some(client), events, bytes: 0, holds_room: false });
+        self.queues.push(ParkedQueue {
+            from,
+            client: Some(client),
+            events,
+            bytes: 0,
+            has_room_stanzas: false,
+        });
     }
 
     /// Adds what a client has sent behind the stanza that waits, if one does.
@@ -216,10 +222,10 @@ impl ParkedStanzas {
         hosts: &Hosts,
         effects: &mut Effects,
     ) -> Option<EntityEvent> {
-        let bytes = self.queues.iter().map(|queue| queue.bytes).sum::<usize>();
         if is_from_local_room(&event, hosts) {
-            return Some(event);
+            return self.pass_or_park_room_stanza(event);
         }
+        let bytes = self.queues.iter().map(|queue| queue.bytes).sum::<usize>();
         let Some(queue) = self.queues.iter_mut().find(|queue| queue.accepts(&event)) else {
             return Some(event);
         };
@@ -245,35 +251,32 @@ impl ParkedStanzas {
         None
     }
 
-    /// Returns the event, unless it is a local room's stanza that would overtake its author's private message, or an
-    /// earlier stanza of the room.
-    pub fn pass_or_hold(&mut self, event: EntityEvent, hosts: &Hosts) -> Option<EntityEvent> {
-        if !is_from_local_room(&event, hosts) {
-            return Some(event);
-        }
+    /// Returns a local room's stanza, unless it would overtake its author's private message, or an earlier stanza of the
+    /// room.
+    fn pass_or_park_room_stanza(&mut self, event: EntityEvent) -> Option<EntityEvent> {
         let stanza = event.stanza();
-        let queue = self.queues.iter_mut().find(|queue| stanza.is_some_and(|stanza| queue.must_hold(stanza)));
+        let queue = self.queues.iter_mut().find(|queue| stanza.is_some_and(|stanza| queue.must_wait(stanza)));
         let Some(queue) = queue else { return Some(event) };
-        queue.holds_room = true;
+        queue.has_room_stanzas = true;
         queue.push(event);
         None
     }
 
-    /// Starts the time of a new hold, or forgets that of a finished one. Returns true if it has started.
-    pub fn update_room_hold(&mut self, now: Now) -> bool {
-        let is_holding = self.queues.iter().any(|queue| queue.holds_room);
-        let is_new = is_holding && self.room_hold_until.is_none();
+    /// Sets the deadline when the stanzas of rooms begin to wait, and clears it when none do. Returns true if it is new.
+    pub fn update_room_deadline(&mut self, now: Now) -> bool {
+        let are_waiting = self.queues.iter().any(|queue| queue.has_room_stanzas);
+        let is_new = are_waiting && self.room_deadline.is_none();
         if is_new {
-            self.room_hold_until = Some(now.monotonic + timeouts::PRIVATE_MESSAGE);
-        } else if !is_holding {
-            self.room_hold_until = None;
+            self.room_deadline = Some(now.monotonic + timeouts::PRIVATE_MESSAGE);
+        } else if !are_waiting {
+            self.room_deadline = None;
         }
         is_new
     }
 
-    /// Removes and returns the stanzas of rooms that were held too long, or that fill their queue.
+    /// Removes and returns the stanzas of rooms that have waited too long, or that fill their queue.
     pub fn release_overdue(&mut self, now: Now, hosts: &Hosts) -> Vec<Stanza> {
-        let is_overdue = self.room_hold_until.is_some_and(|until| until <= now.monotonic);
+        let is_overdue = self.room_deadline.is_some_and(|until| until <= now.monotonic);
         let mut released = Vec::new();
         for queue in self.queues.iter_mut().filter(|queue| is_overdue || queue.is_full(hosts)) {
             queue.release_room(hosts, &mut released);
@@ -329,7 +332,7 @@ mod tests {
         };
         let from = Jid::parse("a@far.example").unwrap();
         let events = [delivery("a", 1, 5, None)].into();
-        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0, holds_room: false };
+        let parked_queue = ParkedQueue { from, client: None, events, bytes: 0, has_room_stanzas: false };
         assert!(parked_queue.accepts(&delivery("b", 1, 9, Some(5))));
         assert!(
             !parked_queue.accepts(&delivery("b", 2, 9, Some(5)))

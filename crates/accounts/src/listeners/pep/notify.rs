@@ -198,7 +198,7 @@ impl PepView<'_> {
                 && !is_last
                 && let Some(capabilities) = self.capabilities(index)
             {
-                capabilities.hold(node, stanza);
+                capabilities.park(node, stanza);
             }
         }
     }

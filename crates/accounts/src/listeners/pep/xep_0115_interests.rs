@@ -4,7 +4,7 @@
 //! A client is asked once for the meaning of its hash. If the response matches the hash (5.4), it counts for all
 //! clients with that hash, else only for this one. Not here: hashes other than SHA-1, which are never shared.
 //!
-//! Until a client has responded, its earlier interests apply, and other notifications are held. Then it gets those that
+//! Until a client has responded, its earlier interests apply, and other notifications are parked. Then it gets those that
 //! it wants, and the last items of the nodes that it has added. XEP-0163 4.3.4 asks for these only with the first
 //! presence. Other servers also send them later, and clients that load their modules one by one rely on it.
 
@@ -20,10 +20,10 @@ use stentor_xmpp::{IqType, Stanza, ns};
 /// Bytes of the interests of one client, and the overhead of each besides its name. This is room for about 250 nodes.
 const INTERESTS_BYTES_MAX: usize = 16 * 1024;
 const INTEREST_BYTES: usize = 32;
-/// Notifications that are held until a client responds, and their bytes. If there are more, the largest is dropped, and
+/// Notifications that are parked until a client responds, and their bytes. If there are more, the largest is dropped, and
 /// the client gets the last items of all its nodes after its response.
-const HELD_MAX: usize = 256;
-const HELD_BYTES_MAX: usize = 256 * 1024;
+const PARKED_MAX: usize = 256;
+const PARKED_BYTES_MAX: usize = 256 * 1024;
 
 /// The known capabilities of a client.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ pub(super) struct ClientCapabilities {
 struct PendingCapsRequest {
     id: Box<str>,
     /// Notifications that the client may turn out to want, with the names of their nodes.
-    held: Vec<(Box<str>, Stanza)>,
+    parked: Vec<(Box<str>, Stanza)>,
     has_overflowed: bool,
 }
 
@@ -52,15 +52,15 @@ impl ClientCapabilities {
         self.request.is_some()
     }
 
-    /// Holds a notification that the client did not get, if it has not responded yet.
-    pub(super) fn hold(&mut self, node: &str, stanza: &Stanza) {
+    /// Parks a notification that the client did not get, if it has not responded yet.
+    pub(super) fn park(&mut self, node: &str, stanza: &Stanza) {
         let Some(request) = &mut self.request else { return };
-        request.held.push((node.into(), stanza.clone()));
-        let sizes = request.held.iter().map(|(_, stanza)| stanza.size());
-        if (sizes.len() > HELD_MAX || sizes.clone().sum::<usize>() > HELD_BYTES_MAX)
+        request.parked.push((node.into(), stanza.clone()));
+        let sizes = request.parked.iter().map(|(_, stanza)| stanza.size());
+        if (sizes.len() > PARKED_MAX || sizes.clone().sum::<usize>() > PARKED_BYTES_MAX)
             && let Some((largest, _)) = sizes.enumerate().rev().max_by_key(|(_, size)| *size)
         {
-            request.held.remove(largest);
+            request.parked.remove(largest);
             request.has_overflowed = true;
         }
     }
@@ -119,13 +119,13 @@ impl PepView<'_> {
     fn set_interests(&mut self, index: usize, interests: NotifyInterests) -> Option<()> {
         let capabilities = self.capabilities(index)?;
         let before = capabilities.interests.replace(interests.clone());
-        let PendingCapsRequest { held, has_overflowed, .. } =
+        let PendingCapsRequest { parked, has_overflowed, .. } =
             *capabilities.request.take().unwrap_or_default();
         let client = self.clients().get(index).filter(|resource| resource.presence.is_some())?.jid.to_jid();
         let is_initial = !std::mem::replace(&mut self.client_data(index)?.is_greeted, true);
         let needs_all = is_initial || has_overflowed;
         let mut delivered = Vec::new();
-        for (node, mut stanza) in held.into_iter().filter(|(node, _)| wants(&interests, node)) {
+        for (node, mut stanza) in parked.into_iter().filter(|(node, _)| wants(&interests, node)) {
             stanza.set_to(Some(client.clone()));
             self.deliver(index, &stanza);
             let has_item =
