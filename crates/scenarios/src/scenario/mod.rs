@@ -363,10 +363,13 @@ impl Scenario {
         self.run();
     }
 
-    /// Passes on the results of all queries so far. Those of later ones wait for the next call.
-    pub fn finishes_queries(&mut self) {
-        let results = self.held_results.replace(Vec::new());
-        self.events.extend(results.into_iter().flatten());
+    /// Passes on the results of all queries so far, optionally the newest first. Those of later ones wait for the next call.
+    pub fn finishes_queries(&mut self, is_reversed: bool) {
+        let mut results = self.held_results.replace(Vec::new()).unwrap_or_default();
+        if is_reversed {
+            results.reverse();
+        }
+        self.events.extend(results);
         self.run();
     }
 

@@ -330,7 +330,7 @@ impl User {
 
     fn await_presence(&mut self, index: usize) {
         if let Some(resource) = self.resources.get_mut(index) {
-            resource.delivery_mode = DeliveryMode::AwaitingPresence;
+            resource.delivery_mode = DeliveryMode::AwaitingPresence(resource.delivery_mode.queried());
         }
     }
 
@@ -369,9 +369,9 @@ impl User {
     /// Starts delivery to a resource that has received nothing yet.
     pub(crate) fn start_delivery(&mut self, index: usize, effects: &mut Effects) {
         if let Some(resource) = self.resources.get_mut(index)
-            && matches!(resource.delivery_mode, DeliveryMode::Silent | DeliveryMode::AwaitingPresence)
+            && matches!(resource.delivery_mode, DeliveryMode::Silent | DeliveryMode::AwaitingPresence(_))
         {
-            resource.delivery_mode = DeliveryMode::CatchingUp(None);
+            resource.delivery_mode = DeliveryMode::CatchingUp(resource.delivery_mode.queried());
             self.offer_undelivered(index);
             self.continue_catch_up(index, effects);
         }
@@ -419,13 +419,13 @@ impl User {
     /// Handles a page of the log for the resource with this attachment. `rows` is `None` if it could not be read.
     pub(crate) fn on_page(&mut self, attachment: u64, rows: Option<&[LogRow]>, effects: &mut Effects) {
         let Some(index) = self.resources.iter().position(|r| r.attachment == attachment) else { return };
-        let Some(resource) = self.resources.get(index) else { return };
-        let queried = match resource.delivery_mode {
-            DeliveryMode::CatchingUp(queried) => queried,
-            DeliveryMode::Silent | DeliveryMode::AwaitingPresence | DeliveryMode::Live => None,
-        };
-        let is_outdated = resource.delivery_mode == DeliveryMode::AwaitingPresence
-            || queried.is_some_and(|first| self.is_page_outdated(first, index));
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        if let DeliveryMode::AwaitingPresence(queried) = &mut resource.delivery_mode {
+            *queried = None;
+            return;
+        }
+        let queried = resource.delivery_mode.queried();
+        let is_outdated = queried.is_some_and(|first| self.is_page_outdated(first, index));
         let rows = if is_outdated { None } else { rows };
         for row in rows.into_iter().flatten() {
             if self.resources.get(index).is_none_or(|resource| resource.is_behind(&self.hosts.limits)) {

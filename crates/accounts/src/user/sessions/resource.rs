@@ -101,13 +101,24 @@ pub(crate) enum DeliveryMode {
     /// never have read from it.
     Silent,
     /// Not yet. Older messages are stored for the account, and the client gets them after its first presence. If that
-    /// does not come soon, messages to its full address are delivered without them.
-    AwaitingPresence,
+    /// does not come soon, messages to its full address are delivered without them. This has the first entry of
+    /// a page that was queried before, because only one page may be in flight.
+    AwaitingPresence(Option<LogId>),
     /// Live, as they arrive.
     Live,
     /// From the log, until nothing waits there. This has the first entry of the page that was queried, if there is
     /// one.
     CatchingUp(Option<LogId>),
+}
+
+impl DeliveryMode {
+    /// The first entry of the page that is in flight, if one is.
+    pub(crate) fn queried(self) -> Option<LogId> {
+        match self {
+            Self::AwaitingPresence(queried) | Self::CatchingUp(queried) => queried,
+            Self::Silent | Self::Live => None,
+        }
+    }
 }
 
 /// Presence of an available resource.

@@ -14,7 +14,10 @@ enum Step {
     /// To a device, or to the account.
     Chat(Option<usize>),
     Device(usize, DeviceStep),
-    FinishQueries,
+    /// The store has several readers, so results can overtake each other.
+    FinishQueries {
+        is_reversed: bool,
+    },
     Takeover,
     Handover,
     Reload,
@@ -73,7 +76,7 @@ impl Story {
                     .sends(BOB, &format!("<message to='{to}' type='chat'><body>{number}</body></message>"));
             }
             Step::Device(device, step) => self.act(device, step),
-            Step::FinishQueries => self.scenario.finishes_queries(),
+            Step::FinishQueries { is_reversed } => self.scenario.finishes_queries(is_reversed),
             Step::Takeover => self.change_owner(Scenario::moves),
             Step::Handover => self.change_owner(Scenario::hands_over),
             Step::Reload => self.scenario.reloads(ACCOUNT),
@@ -180,7 +183,7 @@ impl Story {
         for _ in 0..6 {
             for index in 0..DEVICES.len() {
                 self.act(index, DeviceStep::Continue);
-                self.scenario.finishes_queries();
+                self.scenario.finishes_queries(false);
                 self.read(index);
             }
         }
@@ -200,7 +203,7 @@ fn steps() -> impl Strategy<Value = Step> {
     prop_oneof![
         5 => prop::option::weighted(0.6, 0..DEVICES.len()).prop_map(Step::Chat),
         15 => (0..DEVICES.len(), device_step).prop_map(|(device, step)| Step::Device(device, step)),
-        3 => Just(Step::FinishQueries),
+        3 => any::<bool>().prop_map(|is_reversed| Step::FinishQueries { is_reversed }),
         1 => Just(Step::Takeover),
         1 => Just(Step::Handover),
         1 => Just(Step::Reload),
@@ -216,7 +219,7 @@ proptest! {
     fn each_stream_gets_its_chats_in_order(steps in prop::collection::vec(steps(), 0..50)) {
         let mut scenario = Scenario::clustered(&[BOB]).without_golden_files();
         scenario.account(ACCOUNT);
-        scenario.finishes_queries();
+        scenario.finishes_queries(false);
         let mut story = Story { scenario, devices: Default::default(), chats: Vec::new(), read: BTreeSet::new() };
         for step in steps {
             story.take(step);

@@ -159,3 +159,21 @@ fn new_login_gets_chats_in_order_if_its_account_moves_after_its_presence() {
     scenario.closes(LAPTOP);
     assert_eq!(bodies(&mut scenario, ANN), ["1", "2"]);
 }
+
+/// The first chat is being read when the second makes the login wait for its presence. A second page must not be read
+/// beside the first: the first one's result would then show that the third chat is not in the log.
+#[test]
+fn new_login_gets_all_chats_if_pages_overtake_each_other() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    scenario.finishes_queries(false);
+    scenario.connects(ANN);
+    scenario.sends(BOB, &chat(ANN, "1"));
+    scenario.enables_sm(ANN, true);
+    scenario.sends(BOB, &chat("ann@a.example", "2"));
+    scenario.sends(ANN, "<presence/>");
+    scenario.sends(BOB, &chat(ANN, "3"));
+    for _ in 0..3 {
+        scenario.finishes_queries(true);
+    }
+    assert_eq!(bodies(&mut scenario, ANN), ["1", "2", "3"]);
+}
