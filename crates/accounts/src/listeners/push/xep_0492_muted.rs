@@ -6,11 +6,19 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use stentor_xml::{Element, ElementRef};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
-/// The settings' namespace.
-const SETTINGS_NS: &str = "urn:xmpp:notification-settings:1";
+/// The settings' namespace, and that of version 0.1, which Monal and Movim write. The newer one wins.
+const SETTINGS_NAMESPACES: [&str; 2] =
+    ["urn:xmpp:notification-settings:1", "urn:xmpp:notification-settings:0"];
 
 /// How well a setting fits phones, since those are woken. The best one applies (3).
 fn match_rank(setting: &ElementRef<'_>) -> Option<u8> {
+    // In version 0.1, `<advanced/>` stands beside the settings, and one attribute names the kind of client.
+    if setting.name() == "advanced" {
+        return None;
+    }
+    if let Some(client_type) = setting.attribute("client-type") {
+        return ["mobile", "phone"].contains(&client_type).then_some(2);
+    }
     match (setting.attribute("identity-category"), setting.attribute("identity-type")) {
         (Some("client"), Some("phone")) => Some(2),
         (Some("client"), None) => Some(1),
@@ -29,9 +37,8 @@ pub(super) fn is_muted(
     nicknames: &[&str],
     stanza: Option<&Stanza>,
 ) -> bool {
-    let notify = bookmark
-        .child("extensions", ns::BOOKMARKS)
-        .and_then(|extensions| extensions.child("notify", SETTINGS_NS));
+    let extensions = bookmark.child("extensions", ns::BOOKMARKS);
+    let notify = SETTINGS_NAMESPACES.into_iter().find_map(|namespace| extensions?.child("notify", namespace));
     let settings = notify.iter().flat_map(|notify| notify.children());
     let best =
         settings.filter_map(|setting| Some((match_rank(&setting)?, setting))).max_by_key(|(fits, _)| *fits);
@@ -88,6 +95,26 @@ fn contains_word(text: &str, word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_versions_of_the_settings_mute() {
+        let own = BareJid::parse("juliet@a.example").unwrap();
+        let notify = |version: u8, settings: &str| {
+            format!("<notify xmlns='urn:xmpp:notification-settings:{version}'>{settings}</notify>")
+        };
+        for (extensions, expected) in [
+            (notify(1, "<never/>"), true),
+            (notify(0, "<never/>"), true),
+            (notify(0, "<never/><advanced/>"), true),
+            (notify(0, "<always client-type='mobile'/><never client-type='pc'/>"), false),
+            (notify(0, "<never client-type='mobile'/><always/>"), true),
+            (notify(0, "<never/>") + &notify(1, "<always/>"), false),
+        ] {
+            let xml = format!("<conference><extensions>{extensions}</extensions></conference>");
+            let bookmark = Element::parse(&xml, ns::BOOKMARKS).unwrap();
+            assert_eq!(is_muted(&own, &bookmark, &[], None), expected, "{extensions}");
+        }
+    }
 
     #[test]
     fn mention_is_a_whole_nickname_or_a_reference() {
