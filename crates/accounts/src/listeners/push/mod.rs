@@ -1,5 +1,6 @@
 //! Push notifications: the clients that can be woken, and when they are.
 
+mod answered_calls;
 mod badge;
 mod devices;
 mod direct;
@@ -18,6 +19,7 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
     IqRequest, IqTarget, ProtocolFeature, WakeableClient, respond_with,
 };
+use answered_calls::AnsweredCalls;
 use std::collections::BTreeMap;
 use stentor_engine::StoredRecord;
 use stentor_entity_core::protocol::push::{PushDeviceMessage, PushResponse};
@@ -42,6 +44,7 @@ const RETRY_TIMER_BASE: u64 = 256;
 pub(crate) struct PushListener {
     clients: Vec<PushRegistration>,
     undecided: UndecidedMessages,
+    answered_calls: AnsweredCalls,
     /// The number of the last request to a push service.
     last_request: u64,
     /// True if the stored registrations have a pending notification.
@@ -85,8 +88,11 @@ impl AccountListener for PushListener {
                 }
             }
             // A read marker, an answer or a deletion. The list of chats counts them only later, or when it is asked.
-            AccountFact::Sent { .. }
-            | AccountFact::SendRefused(_)
+            AccountFact::Sent { message, .. } => {
+                account.answered_calls.record(message);
+                account.schedule_badge_check();
+            }
+            AccountFact::SendRefused(_)
             | AccountFact::Deleted(_)
             | AccountFact::Pruned
             | AccountFact::ItemPublished { node: ns::DISPLAYED, .. }

@@ -1,5 +1,5 @@
 //! Decides when sleeping clients are woken (XEP-0357). Messages that a person wants to see wake a client once in five
-//! minutes, until it is back. Each call wakes it, without delay.
+//! minutes, until it is back. Each call wakes it once, without delay.
 //!
 //! A client sleeps if its resource has ended, or waits to be resumed. It does not matter who else is online. A client
 //! that seems connected has some seconds to acknowledge the message ([`super::undecided`]). Muted chats (XEP-0492) wake
@@ -59,7 +59,7 @@ impl PushView<'_> {
 
     /// Wakes clients for a stanza that has just arrived, and was delivered where possible.
     pub(crate) fn wake_for(&mut self, at: u64, stanza: &Stanza) {
-        if self.clients.is_empty() {
+        if self.clients.is_empty() || self.answered_calls.has_session_of(stanza) {
             return;
         }
         let Some(kind) = self.notification_kind(stanza) else {

@@ -180,3 +180,20 @@ fn extensions_are_announced() {
     scenario.sends(PHONE, &format!("<iq type='get' id='d' to='juliet@a.example'>{query}</iq>"));
     assert_eq!(scenario.take(PHONE).concat().matches("tigase:push:").count(), 7);
 }
+
+#[test]
+fn only_the_session_of_an_answered_call_does_not_notify() {
+    let mut scenario = new_scenario("");
+    scenario.come_online(&[PHONE]);
+    for answer in [
+        "<proceed xmlns='urn:xmpp:jingle-message:0' id='proposed'/>",
+        "<accept xmlns='urn:xmpp:call-invites:0' id='1'><jingle sid='invited'/></accept>",
+    ] {
+        scenario.sends(PHONE, &format!("<message to='{ROMEO}' type='chat'>{answer}</message>"));
+    }
+    for (sid, expected) in [("proposed", 0), ("invited", 0), ("other", 1)] {
+        let jingle = format!("<jingle xmlns='urn:xmpp:jingle:1' action='session-initiate' sid='{sid}'/>");
+        scenario.sends(ROMEO, &format!("<iq type='set' id='{sid}' to='{PHONE}'>{jingle}</iq>"));
+        assert_eq!(notifications(&mut scenario).len(), expected, "{sid}");
+    }
+}
