@@ -316,11 +316,11 @@ impl User {
             StanzaSource::Transient
         };
         match index {
-            Some(named) => self.deliver_transient(named, bytes, source, effects),
+            Some(named) => self.deliver_transient(named, stanza, bytes, source, effects),
             None => {
                 for recipient in 0..self.resources.len() {
                     if self.resources.get(recipient).is_some_and(|resource| resource.accepts_messages()) {
-                        self.deliver_transient(recipient, bytes.clone(), source.clone(), effects);
+                        self.deliver_transient(recipient, stanza, bytes.clone(), source.clone(), effects);
                     }
                 }
             }
@@ -333,7 +333,15 @@ impl User {
     }
 
     /// Delivers a message that is not stored to the resource at `index`.
-    fn deliver_transient(&mut self, index: usize, bytes: Bytes, source: StanzaSource, effects: &mut Effects) {
+    fn deliver_transient(
+        &mut self,
+        index: usize,
+        message: &Stanza,
+        bytes: Bytes,
+        source: StanzaSource,
+        effects: &mut Effects,
+    ) {
+        let bytes = self.split_room_notice(index, message, bytes, effects);
         if let Some(resource) = self.resources.get_mut(index) {
             resource.deliver(bytes, source, effects);
             self.check_queue(index, effects);

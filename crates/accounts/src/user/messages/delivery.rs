@@ -68,7 +68,8 @@ impl User {
         for index in recipients {
             if self.resources.get(index).is_some_and(|resource| resource.delivery_mode == DeliveryMode::Live)
             {
-                self.deliver_entry(index, id, bytes.clone(), effects);
+                let bytes = self.split_room_notice(index, &stamped, bytes.clone(), effects);
+                self.deliver_entry(index, id, bytes, effects);
             }
         }
         if decision.is_copied && !is_device_only(&entry) {
@@ -467,6 +468,7 @@ impl User {
         }
         let mut stanza = self.entry_with_stanza_id(row.id, &entry);
         xep_0203_delay::stamp_in_transit(&mut stanza, self.jid.domain(), entry.at);
-        self.deliver_entry(index, row.id, stanza.to_bytes(), effects);
+        let bytes = self.split_room_notice(index, &stanza, stanza.to_bytes(), effects);
+        self.deliver_entry(index, row.id, bytes, effects);
     }
 }

@@ -3,6 +3,7 @@
 mod catch_up;
 mod journal;
 mod list_pacing;
+mod notices;
 mod occupant_sessions;
 mod sync_requests;
 mod withdrawal;

@@ -34,7 +34,8 @@ fn waiting(scenario: &mut Scenario) -> Vec<String> {
 }
 
 fn bodies(messages: &[String]) -> Vec<String> {
-    messages.iter().map(|message| between(message, "<body>", "<").replace(R, "R")).collect()
+    let texts = messages.iter().filter(|message| message.contains("<body>"));
+    texts.map(|message| between(message, "<body>", "<").replace(R, "R")).collect()
 }
 
 #[test]
@@ -54,8 +55,10 @@ fn absent_member_learns_of_each_change_and_of_the_end() {
         "The room R was destroyed, and its messages were deleted.",
     ];
     assert_eq!(bodies(&got), expected);
-    assert!(got[1].contains("<item affiliation='admin'/><status code='101'/>"), "{got:#?}");
-    assert!(got[4].contains("<destroy><reason>Over</reason></destroy>"), "{got:#?}");
+    let has_one_part = |message: &String| message.contains("<body>") != message.contains("muc#user");
+    assert!(got.len() == 2 * expected.len() && got.iter().all(has_one_part), "{got:#?}");
+    assert!(got[2].contains("<item affiliation='admin'/><status code='101'/>"), "{got:#?}");
+    assert!(got[8].contains("<destroy><reason>Over</reason></destroy>"), "{got:#?}");
 }
 
 #[test]
