@@ -7,6 +7,7 @@ mod direct;
 mod notification;
 mod publish;
 mod queue;
+mod records;
 mod reminders;
 mod schedule;
 mod tigase;
@@ -20,7 +21,8 @@ use crate::user::{
     IqRequest, IqTarget, ProtocolFeature, WakeableClient, respond_with,
 };
 use answered_calls::AnsweredCalls;
-use std::collections::BTreeMap;
+use records::{PUSH_RECORD, REGISTRATION_PREFIX};
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::StoredRecord;
 use stentor_entity_core::protocol::push::{PushDeviceMessage, PushResponse};
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
@@ -30,7 +32,7 @@ use stentor_entity_core::transfer::ImportResult;
 use stentor_transfer::TransferRecord;
 use stentor_xmpp::{Jid, Stanza, ns};
 use undecided::{UNDECIDED_RECORD, UndecidedMessages};
-use xep_0357_push::{PUSH_RECORD, PushRegistration};
+use xep_0357_push::PushRegistration;
 
 /// The timer by which clients have to acknowledge their messages.
 const ACK_TIMER: u64 = 0;
@@ -49,6 +51,8 @@ pub(crate) struct PushListener {
     last_request: u64,
     /// True if the stored registrations have a pending notification.
     has_stored_pending: bool,
+    /// The numbers of the registrations whose own records are stored.
+    own_records: BTreeSet<u8>,
     /// The devices that were reported to the host.
     claims: devices::DeviceClaims,
     /// Only at that host: the devices whose messages wait for a lookup.
@@ -60,8 +64,11 @@ type PushView<'a> = AccountView<'a, PushListener>;
 
 impl AccountListener for PushListener {
     const FEATURES: &[ProtocolFeature] = &[xep_0357_push::FEATURE];
-    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
-        &[(PUSH_RECORD, Self::recover), (UNDECIDED_RECORD, |push, record| push.undecided.recover(record))];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (PUSH_RECORD, Self::recover),
+        (REGISTRATION_PREFIX, Self::recover_registration),
+        (UNDECIDED_RECORD, |push, record| push.undecided.recover(record)),
+    ];
 
     #[inline]
     fn on_fact(account: &mut PushView<'_>, fact: AccountFact<'_>) {
@@ -169,7 +176,7 @@ impl AccountListener for PushListener {
     }
 
     fn export(record: &StoredRecord) -> Vec<TransferRecord> {
-        xep_0357_push::exported(record)
+        records::exported(record)
     }
 
     fn wakeable(&self) -> Vec<WakeableClient<'_>> {

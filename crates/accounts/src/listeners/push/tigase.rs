@@ -29,7 +29,7 @@ const PRIORITY: &str = "tigase:push:priority:0";
 pub(super) const FEATURES: &[&str] =
     &[ENCRYPT, "tigase:push:encrypt:aes-128-gcm", GROUPCHAT, IGNORE_UNKNOWN, JINGLE, MUTED, PRIORITY];
 
-/// Bytes of the addresses and nicknames in the filters of one registration. They are written with each notification.
+/// Bytes of the addresses and nicknames in the filters of one registration. They stay in memory with the account.
 const FILTER_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of the encrypted content in base64, unless the app names a size. Apple takes 4,096 with all the rest.
 const DEFAULT_SIZE_MAX: usize = 3_000;

@@ -5,7 +5,6 @@
 //!
 //! Not here: the notice by which a service withdraws the right to publish (8). Its next rejection has the same effect.
 
-use super::devices::DeviceClaims;
 use super::direct::parse_device;
 use super::notification::{Notification, is_default};
 use super::publish::PendingPush;
@@ -14,12 +13,9 @@ use super::tigase::{self, TigaseOptions};
 use super::{PushListener, PushView};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, Resource};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{InjectedBugs, Now, StoredRecord};
-use stentor_entity_core::account_model::SUSPENDED;
-use stentor_entity_core::account_model::collection::STATE;
+use stentor_engine::{InjectedBugs, Now};
 use stentor_entity_core::node_model::item::serialize_payload;
 use stentor_entity_core::protocol::push::PushDevice;
-use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{ImportResult, invalid_address};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
@@ -33,8 +29,6 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 
-/// The name of the record of all registrations, in the collection `state`.
-pub(super) const PUSH_RECORD: &str = "push";
 /// Registrations of one account. When there are more, the oldest is removed, preferably a disabled one.
 const CLIENTS_MAX: usize = 20;
 /// Bytes of the options that a service wants with each publication.
@@ -95,6 +89,9 @@ pub(super) struct PushRegistration {
     pub badge: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tigase: Option<Box<TigaseOptions>>,
+    /// True if the registration's [own record](super::records) has `tigase` as it is now.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_own_record: bool,
     /// The encrypted notifications since the client was last awake.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unread: u64,
@@ -104,6 +101,21 @@ impl PushRegistration {
     /// True if the client has given a key for its notifications.
     pub(super) fn is_encrypted(&self) -> bool {
         self.tigase.as_ref().is_some_and(|tigase| tigase.encryption.is_some())
+    }
+
+    /// The registration as its client has made it, without the state of its notifications.
+    pub(super) fn without_state(&self) -> Self {
+        Self {
+            number: self.number,
+            service: self.service.clone(),
+            node: self.node.clone(),
+            resource: self.resource.clone(),
+            options: self.options.clone(),
+            device: self.device.clone(),
+            since: self.since,
+            tigase: self.tigase.clone(),
+            ..Self::default()
+        }
     }
 
     fn new(
@@ -116,29 +128,6 @@ impl PushRegistration {
         let device = options.as_deref().and_then(parse_device);
         Self { service, node, resource, options, device, since: now.unix, ..Self::default() }
     }
-}
-
-/// The registrations in a record, if it is this feature's.
-pub(crate) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
-    let push_record = if &*record.key == PUSH_RECORD { stored::decode(&record.value) } else { None };
-    let Some(PushRecord { clients, .. }) = push_record else { return Vec::new() };
-    let to_transfer_record =
-        |PushRegistration { service, node, resource, options, tigase, .. }| TransferRecord::Push {
-            service: service.into(),
-            node: node.into(),
-            resource: Some(resource.into()),
-            options: options.map(Into::into),
-            tigase: tigase.map(|tigase| stored::encode_sorted(&tigase)),
-        };
-    clients.into_iter().map(to_transfer_record).collect()
-}
-
-#[derive(Serialize, Deserialize)]
-struct PushRecord {
-    v: u8,
-    clients: Vec<PushRegistration>,
-    #[serde(default, skip_serializing_if = "DeviceClaims::is_empty")]
-    claims: DeviceClaims,
 }
 
 /// Handles `<enable/>` and `<disable/>`.
@@ -195,18 +184,6 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
 }
 
 impl PushListener {
-    /// Restores the registrations from their record.
-    pub(super) fn recover(&mut self, value: &[u8]) {
-        let Some(PushRecord { mut clients, claims, .. }) = stored::decode(value) else { return };
-        for client in clients.iter_mut() {
-            client.device = client.options.as_deref().and_then(parse_device);
-        }
-        self.has_stored_pending = clients.iter().any(|client| client.pending.is_some());
-        self.undecided.is_recovering = true;
-        self.clients = clients;
-        self.claims = claims;
-    }
-
     /// 5: the last request for a node counts. A client has one registration with a service, even if the node changes.
     /// It may have another one for VoIP.
     /// Returns the registration that had to make room.
@@ -313,27 +290,5 @@ impl PushView<'_> {
     pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
         self.clients.retain(|client| !predicate(&client.resource));
         self.store_registrations();
-    }
-
-    /// Stores all registrations.
-    pub(super) fn store_registrations(&mut self) {
-        self.store_undecided();
-        if !self.claims.is_empty() || !self.hosts().push_apps.is_empty() {
-            self.claim_devices();
-        }
-        // The next process or member loads an account with this record, and so retries the notification.
-        let has_stored_pending = self.clients.iter().any(|client| client.pending.is_some());
-        if std::mem::replace(&mut self.has_stored_pending, has_stored_pending) != has_stored_pending {
-            match has_stored_pending {
-                true => self.out.put(SUSPENDED, PUSH_RECORD, "{}"),
-                false => self.out.delete(SUSPENDED, PUSH_RECORD),
-            }
-        }
-        if self.clients.is_empty() {
-            self.out.delete(STATE, PUSH_RECORD);
-            return;
-        }
-        let push_record = PushRecord { v: 1, clients: self.clients.clone(), claims: self.claims.clone() };
-        self.out.put(STATE, PUSH_RECORD, stored::encode(&push_record));
     }
 }

@@ -8,7 +8,8 @@ use aes_gcm::{Aes128Gcm, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use stentor_engine::EntityCommand;
+use stentor_engine::{EntityCommand, FormatLevel, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::transfer;
 use stentor_scenarios::Scenario;
 use stentor_transfer::{ImportBatch, TransferRecord};
@@ -27,7 +28,13 @@ fn enables(scenario: &mut Scenario, extensions: &str) -> String {
 
 /// A phone that is in a room, has enabled what the apps enable and these filters, and sleeps.
 fn new_scenario(filters: &str) -> Scenario {
-    let mut scenario = Scenario::online(&[PHONE, ROMEO, SERVICE]);
+    new_scenario_at(FormatLevel::NEWEST, filters)
+}
+
+fn new_scenario_at(level: FormatLevel, filters: &str) -> Scenario {
+    let mut scenario = Scenario::new();
+    scenario.hosts_mut().level = level;
+    scenario.come_online(&[PHONE, ROMEO, SERVICE]);
     sleeping::join(&mut scenario);
     let key = STANDARD.encode(KEY);
     let extensions = format!(
@@ -196,4 +203,40 @@ fn only_the_session_of_an_answered_call_does_not_notify() {
         scenario.sends(ROMEO, &format!("<iq type='set' id='{sid}' to='{PHONE}'>{jingle}</iq>"));
         assert_eq!(notifications(&mut scenario).len(), expected, "{sid}");
     }
+}
+
+/// The names of the account's records about push that contain this text.
+fn records_with(scenario: &Scenario, text: &str) -> Vec<String> {
+    let query = StoreQuery::Records { collection: STATE, after: None, limit: 100 };
+    let [QueryResult::Records(records)] = &scenario.read(PHONE, &[query])[..] else { panic!("no records") };
+    let records = records.iter().filter(|record| record.key.starts_with("push"));
+    let matching = records.filter(|record| String::from_utf8_lossy(&record.value).contains(text));
+    matching.map(|record| record.key.to_string()).collect()
+}
+
+#[test]
+fn filters_move_to_their_own_record_at_the_newest_level() {
+    let muted = "<muted xmlns='tigase:push:filter:muted:0'><item jid='tybalt@b.example'/></muted>";
+    let mut scenario = new_scenario_at(FormatLevel::PREVIOUS, muted);
+    for (level, record) in [
+        (FormatLevel::PREVIOUS, "push"),
+        (FormatLevel::NEWEST, "push-registration 0"),
+        // A member can learn of a level later than the account's previous owner.
+        (FormatLevel::PREVIOUS, "push-registration 0"),
+    ] {
+        scenario.hosts_mut().level = level;
+        scenario.restarts();
+        scenario.come_online(&[ROMEO, SERVICE]);
+        says(&mut scenario, "1", "<body>hi</body>");
+        assert_eq!(decrypted(&mut scenario)[0]["message"], "hi");
+        assert_eq!(records_with(&scenario, "tybalt"), [record]);
+        let (pieces, _) = scenario.exports(PHONE);
+        assert_eq!(pieces.iter().filter(|piece| matches!(piece, TransferRecord::Push { .. })).count(), 1);
+    }
+    scenario.connects(PHONE);
+    scenario.sends(
+        PHONE,
+        &format!("<iq type='set' id='d'><disable xmlns='urn:xmpp:push:0' jid='{SERVICE}'/></iq>"),
+    );
+    assert_eq!(records_with(&scenario, ""), [""; 0]);
 }
