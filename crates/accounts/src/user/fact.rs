@@ -21,8 +21,10 @@ pub(crate) enum AccountFact<'a> {
     Removing { knows_services: bool },
     /// The account was removed, and has notified everybody.
     Removed,
-    /// The clients with such names have lost their access.
+    /// The clients with such names were removed from the account.
     ClientsRemoved(&'a dyn Fn(&str) -> bool),
+    /// The clients with such names have lost their access, until they log in with the account's password.
+    ClientsLoggedOut(&'a dyn Fn(&str) -> bool),
     /// The client with this name has bound, resumed or acknowledged something.
     ClientAwake(&'a str),
     /// A client's connection is ending. With `is_closed`, the client has closed its stream.

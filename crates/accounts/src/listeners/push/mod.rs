@@ -4,6 +4,7 @@ mod answered_calls;
 mod badge;
 mod devices;
 mod direct;
+mod dormant;
 mod notification;
 mod publish;
 mod queue;
@@ -45,6 +46,8 @@ const RETRY_TIMER_BASE: u64 = 256;
 #[derive(Debug, Default)]
 pub(crate) struct PushListener {
     clients: Vec<PushRegistration>,
+    /// The registrations that wait for their clients' next logins.
+    dormant: Vec<PushRegistration>,
     undecided: UndecidedMessages,
     answered_calls: AnsweredCalls,
     /// The number of the last request to a push service.
@@ -75,6 +78,10 @@ impl AccountListener for PushListener {
         let at = account.now.unix;
         match fact {
             AccountFact::ClientsRemoved(predicate) => account.remove_registrations(predicate),
+            AccountFact::ClientsLoggedOut(predicate) => account.log_out_registrations(predicate),
+            AccountFact::PresenceSent(client) if account.existing_state().is_some() => {
+                account.resume_dormant(client)
+            }
             _ if account.existing_state().is_none_or(|push| push.clients.is_empty()) => {}
             AccountFact::Stored(id, entry) => {
                 let mut message = entry.stanza.clone();

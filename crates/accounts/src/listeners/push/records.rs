@@ -32,6 +32,8 @@ struct PushRecord {
 struct RegistrationRecord {
     v: u8,
     registration: PushRegistration,
+    /// True for a [dormant](super::dormant) registration, which the record of all does not have.
+    is_dormant: bool,
 }
 
 /// The registrations in a record, if it is this feature's.
@@ -42,7 +44,8 @@ pub(super) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
     {
         clients.extend(all.clients.into_iter().filter(|client| !client.has_own_record));
     } else if record.key.starts_with(REGISTRATION_PREFIX)
-        && let Some(RegistrationRecord { registration, .. }) = stored::decode(&record.value)
+        && let Some(RegistrationRecord { registration, is_dormant: false, .. }) =
+            stored::decode(&record.value)
     {
         clients.push(registration);
     }
@@ -81,11 +84,14 @@ impl PushListener {
         self.claims = claims;
     }
 
-    /// Completes a registration from its own record.
+    /// Completes a registration from its own record, or restores a dormant one.
     pub(super) fn recover_registration(&mut self, value: &[u8]) {
-        let Some(RegistrationRecord { registration, .. }) = stored::decode(value) else { return };
+        let Some(RegistrationRecord { registration, is_dormant, .. }) = stored::decode(value) else { return };
         self.own_records.insert(registration.number);
-        if let Some(client) = self.client(registration.number) {
+        if is_dormant {
+            let device = registration.options.as_deref().and_then(parse_device);
+            self.dormant.push(PushRegistration { device, has_own_record: true, ..registration });
+        } else if let Some(client) = self.client(registration.number) {
             client.tigase = registration.tigase;
         }
     }
@@ -126,9 +132,11 @@ impl PushView<'_> {
         let may_write = self.may_write_own_records();
         let (push, _, out) = self.split();
         let mut numbers = BTreeSet::new();
-        for client in &mut push.clients {
+        let active = push.clients.iter_mut().map(|client| (client, false));
+        let dormant = push.dormant.iter_mut().map(|client| (client, true));
+        for (client, is_dormant) in active.chain(dormant) {
             if may_write && client.tigase.is_some() && !client.has_own_record {
-                let record = RegistrationRecord { v: 1, registration: client.without_state() };
+                let record = RegistrationRecord { v: 1, registration: client.without_state(), is_dormant };
                 out.put(STATE, format!("{REGISTRATION_PREFIX}{}", client.number), stored::encode(&record));
                 client.has_own_record = true;
             }

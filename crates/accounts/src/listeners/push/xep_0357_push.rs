@@ -29,7 +29,8 @@ pub(super) const FEATURE: ProtocolFeature = ProtocolFeature {
     ..ProtocolFeature::named("XEP-0357", "Push Notifications", "0.4.1")
 };
 
-/// Registrations of one account. When there are more, the oldest is removed, preferably a disabled one.
+/// Registrations of one account. When there are more, a dormant one is removed, or else the oldest, preferably a
+/// disabled one.
 const CLIENTS_MAX: usize = 20;
 /// Bytes of the options that a service wants with each publication.
 const OPTIONS_BYTES_MAX: usize = 4 * 1024;
@@ -170,8 +171,8 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
             }
         }
         // 6: for one node, or for all nodes of the service.
-        ("disable", IqType::Set) => account.clients.retain(|client| {
-            *client.service != *service.as_str() || node.is_some_and(|node| *client.node != *node)
+        ("disable", IqType::Set) => account.remove_where(|client| {
+            *client.service == *service.as_str() && node.is_none_or(|node| *client.node == *node)
         }),
         _ => return Err(StanzaCondition::BadRequest.into()),
     }
@@ -197,13 +198,23 @@ impl PushListener {
             |client: &PushRegistration| is_direct && client.device.as_ref().is_some_and(PushDevice::is_voip);
         let is_of_client =
             |old: &PushRegistration| old.resource == new.resource && is_voip(old) == is_voip(&new);
-        self.clients.retain(|old| old.service != new.service || (!is_same(old) && !is_of_client(old)));
+        self.remove_where(|old| old.service == new.service && (is_same(old) || is_of_client(old)));
+        if !self.dormant.is_empty() && self.clients.len() + self.dormant.len() >= CLIENTS_MAX {
+            self.dormant.remove(0);
+        }
         let displaced = (self.clients.len() >= CLIENTS_MAX)
             .then(|| self.clients.remove(self.clients.iter().position(|client| client.is_off).unwrap_or(0)));
-        let is_free = |number: &u8| self.clients.iter().all(|client| client.number != *number);
+        let is_free =
+            |number: &u8| self.clients.iter().chain(&self.dormant).all(|client| client.number != *number);
         let number = (0..=u8::MAX).find(is_free).unwrap_or_default();
         self.clients.push(PushRegistration { number, ..new });
         displaced
+    }
+
+    /// Removes the registrations that match, also dormant ones.
+    fn remove_where(&mut self, predicate: impl Fn(&PushRegistration) -> bool) {
+        self.clients.retain(|client| !predicate(client));
+        self.dormant.retain(|client| !predicate(client));
     }
 
     /// The registration with this number.
@@ -288,7 +299,7 @@ impl PushView<'_> {
 
     /// Removes the registrations whose resource names match `predicate`.
     pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
-        self.clients.retain(|client| !predicate(&client.resource));
+        self.remove_where(|client| predicate(&client.resource));
         self.store_registrations();
     }
 }

@@ -67,8 +67,11 @@ impl User {
         if self.hosts.injected_bugs.is_enabled(InjectedBugs::KEEP_PUSH_AFTER_LOGOUT) {
             return;
         }
-        self.emit(now, AccountFact::ClientsRemoved(&|resource| scope.includes(resource)), effects);
-        let AccessScope::Account { installations, .. } = scope else { return };
+        let is_included = |resource: &str| scope.includes(resource);
+        let AccessScope::Account { installations, .. } = scope else {
+            return self.emit(now, AccountFact::ClientsRemoved(&is_included), effects);
+        };
+        self.emit(now, AccountFact::ClientsLoggedOut(&is_included), effects);
         expire_tokens(installations, effects);
         effects.delete(STATE, RESET);
         self.end_generation(now, effects);

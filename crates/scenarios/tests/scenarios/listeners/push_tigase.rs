@@ -1,7 +1,7 @@
 //! Tigase's extensions of push, as Siskin and Snikket use them. `scripts/test.d/push-rules` decrypts with another
 //! library.
 
-use super::push::{PHONE, ROMEO, SERVICE, says};
+use super::push::{DESKTOP, PHONE, ROMEO, SERVICE, says};
 use super::sleeping;
 use aes_gcm::aead::Aead;
 use aes_gcm::{Aes128Gcm, KeyInit};
@@ -239,4 +239,43 @@ fn filters_move_to_their_own_record_at_the_newest_level() {
         &format!("<iq type='set' id='d'><disable xmlns='urn:xmpp:push:0' jid='{SERVICE}'/></iq>"),
     );
     assert_eq!(records_with(&scenario, ""), [""; 0]);
+}
+
+/// The number of notifications that a message causes after a restart.
+fn notifications_after_restart(scenario: &mut Scenario) -> usize {
+    scenario.restarts();
+    scenario.come_online(&[ROMEO, SERVICE]);
+    says(scenario, "1", "<body>hi</body>");
+    decrypted(scenario).len()
+}
+
+#[test]
+fn registration_is_dormant_from_a_new_password_until_its_client_sends_presence() {
+    for (level, expected) in [(FormatLevel::NEWEST, 1), (FormatLevel::PREVIOUS, 0)] {
+        let mut scenario = new_scenario_at(level, "");
+        scenario.command(PHONE, EntityCommand::SetCredentials("{}".into(), None));
+        assert_eq!(records_with(&scenario, "").len(), expected);
+        let (pieces, _) = scenario.exports(PHONE);
+        assert!(!pieces.iter().any(|piece| matches!(piece, TransferRecord::Push { .. })));
+        scenario.come_online(&[DESKTOP]);
+        scenario.connects(PHONE);
+        scenario.closes(PHONE);
+        assert_eq!(notifications_after_restart(&mut scenario), 0);
+        scenario.come_online(&[PHONE]);
+        scenario.closes(PHONE);
+        assert_eq!(notifications_after_restart(&mut scenario), expected);
+    }
+}
+
+#[test]
+fn dormant_registration_can_be_disabled_or_replaced() {
+    for request in ["disable", "enable"] {
+        let mut scenario = new_scenario("");
+        scenario.command(PHONE, EntityCommand::SetCredentials("{}".into(), None));
+        scenario.connects(PHONE);
+        let payload = format!("<{request} xmlns='urn:xmpp:push:0' jid='{SERVICE}' node='n1'/>");
+        scenario.sends(PHONE, &format!("<iq type='set' id='r'>{payload}</iq>"));
+        scenario.sends(PHONE, "<presence/>");
+        assert_eq!(records_with(&scenario, "encryption"), [""; 0], "{request}");
+    }
 }
