@@ -32,6 +32,10 @@ pub(crate) enum RoomFact<'a> {
     Affiliated { user: &'a BareJid, before: RoomAffiliation, actor: Option<&'a Jid> },
     /// A request has ended this person's affiliation or ban.
     Unaffiliated(&'a BareJid),
+    /// This person, who may read the room, has registered a nickname and asked for the messages during absence.
+    OfflineDeliveryRequested { user: &'a BareJid, nick: &'a str },
+    /// This person's registration no longer asks for the messages during absence.
+    OfflineDeliveryDeclined(&'a BareJid),
     /// A message of any kind was appended to the log, and sent.
     Logged { by: &'a BareJid, said: &'a RoomMessage },
     /// A message for all occupants was sent, and is not stored.

@@ -1,4 +1,5 @@
-//! Subscriptions that follow affiliations: the setting that subscribes a room's members, and the loss of access.
+//! Subscriptions that follow affiliations: the setting that subscribes a room's members, a member's registration, and
+//! the loss of access.
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
@@ -87,7 +88,7 @@ impl RoomMucSubView<'_> {
         }
     }
 
-    /// True if the setting applies to this person, who is no subscriber yet. Reports a full room to the operator.
+    /// True if the setting applies to this person, who is no subscriber yet.
     /// An account of another tenant has to ask itself, or one customer could send pushes to the users of another.
     fn can_subscribe_member(&mut self, user: &BareJid) -> bool {
         let is_due = self.subscribes_members()
@@ -95,14 +96,29 @@ impl RoomMucSubView<'_> {
             && self.affiliations().accepted(user) > RoomAffiliation::None
             && !self.hosts().are_different_tenants(user.domain(), self.jid().domain())
             && self.check_access(user).is_ok();
-        if !is_due {
-            return false;
-        }
+        is_due && self.check_or_report_subscriber(user)
+    }
+
+    /// True if the room can have this subscriber. Reports a full room to the operator.
+    fn check_or_report_subscriber(&mut self, user: &BareJid) -> bool {
         let Err(error) = self.check_subscriber(user) else { return true };
         if error.condition != StanzaCondition::NotAllowed {
             self.out.limit_reached(error.text.unwrap_or_default());
         }
         false
+    }
+
+    /// Subscribes a member who has asked for the messages in the registration form. A subscriber keeps other nodes.
+    pub(super) fn subscribe_registered(&mut self, user: &BareJid, nick: &str) {
+        if !self.check_or_report_subscriber(user) {
+            return;
+        }
+        let nodes = self.all.all().get(user).map(|subscriber| subscriber.nodes);
+        self.store_subscriber(user, nick.to_owned(), nodes.unwrap_or(0) | MucSubNode::Messages as u16);
+        self.send_subscription(user, None, ChangeNotice::None);
+        if nodes.is_none() {
+            self.publish_subscriber("subscribe", nick);
+        }
     }
 
     /// A member gets the reserved nickname, or else the name of the account.

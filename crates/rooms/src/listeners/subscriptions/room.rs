@@ -101,7 +101,9 @@ impl RoomListener for RoomMucSub {
                 room.follow_affiliation(user, before, actor);
                 room.publish_affiliation(user, before);
             }
+            RoomFact::OfflineDeliveryRequested { user, nick } => room.subscribe_registered(user, nick),
             _ if room.all.all().is_empty() => {}
+            RoomFact::OfflineDeliveryDeclined(user) => room.unsubscribe([user.clone()], ChangeNotice::None),
             RoomFact::Changed => room.unsubscribe_excluded(),
             RoomFact::RulesChanged => {
                 room.unsubscribe_excluded();

@@ -3,18 +3,24 @@
 //! rooms, because members may speak there. In these rooms, people have to ask an admin in another way (7.10 allows
 //! this). The same applies to people whose voice a moderator has revoked. In a room with a password, only occupants
 //! can register.
+//!
+//! The form also has Tigase's field for messages during absence, which Snikket and Siskin set after they have joined.
+//! These apps leave their rooms in the background. The field stands for a subscription to the room's messages.
 
-use crate::room::Room;
 use crate::room::requests::RoomRequest;
+use crate::room::{Room, RoomFact};
 use stentor_engine::Effects;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
+use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{IqType, StanzaCondition, nickname_comparison_key, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, StanzaCondition, nickname_comparison_key, ns};
 
 /// The field with the nickname.
 const NICK: &str = "muc#register_roomnick";
+/// The field with which a person asks for the room's messages during absence.
+const OFFLINE: &str = "{http://tigase.org/protocol/muc}offline";
 
 impl Room {
     /// Handles a request in the namespace `jabber:iq:register`.
@@ -37,13 +43,17 @@ impl Room {
             return Err(StanzaCondition::NotAllowed.into());
         }
         if kind == IqType::Get {
-            return Ok(IqResponse::Payload(self.registration_form(reserved.as_deref())));
+            return Ok(IqResponse::Payload(self.registration_form(from, reserved.as_deref())));
         }
         if is_removal {
             // XEP-0077 3.2: a member loses the affiliation. A higher one stays, without the nickname.
             let left =
                 if affiliation == RoomAffiliation::Member { RoomAffiliation::None } else { affiliation };
             self.check_group_member_remains(&user, left)?;
+            // The apps clear the field by removing the registration.
+            if self.subscribers().all().get(&user).is_some_and(|own| Some(&own.nick) == reserved.as_ref()) {
+                self.emit_fact(now, RoomFact::OfflineDeliveryDeclined(&user), effects);
+            }
             self.affiliate(now, &user, AffiliationRecord::new(left), self.actor(from, None), effects);
             return Ok(IqResponse::Empty);
         }
@@ -60,9 +70,22 @@ impl Room {
             return Err(StanzaCondition::Conflict.into());
         }
         self.affiliations.check_capacity_for(&user)?;
+        let choice =
+            if self.may_subscribe(from) { form.value(OFFLINE).and_then(forms::parse_bool) } else { None };
+        // A member can register without the password, and although a script refuses access.
+        if choice == Some(true) && !self.may_read(request) {
+            return Err(StanzaCondition::NotAuthorized.into());
+        }
         let member = AffiliationRecord::new(affiliation.max(RoomAffiliation::Member));
-        let to = AffiliationRecord { nick: Some(nick), ..member };
+        let to = AffiliationRecord { nick: Some(nick.clone()), ..member };
         self.affiliate(now, &user, to, self.actor(from, None), effects);
+        match choice {
+            Some(true) => {
+                self.emit_fact(now, RoomFact::OfflineDeliveryRequested { user: &user, nick: &nick }, effects)
+            }
+            Some(false) => self.emit_fact(now, RoomFact::OfflineDeliveryDeclined(&user), effects),
+            None => {}
+        }
         Ok(IqResponse::Empty)
     }
 
@@ -73,15 +96,38 @@ impl Room {
         (!is_blank).then(|| address.resource().to_owned())
     }
 
-    fn registration_form(&self, reserved: Option<&str>) -> Element {
-        let query = ElementBuilder::new("query", ns::REGISTER);
-        if let Some(nick) = reserved {
-            let query = query.open("registered", ns::REGISTER).close();
-            return query.open("username", ns::REGISTER).text(nick).close().build();
+    /// True for a client of an account of this server. Other servers cannot read the room's log.
+    fn may_subscribe(&self, from: &Jid) -> bool {
+        !from.is_bare() && self.hosts.get(from.domain()).is_some()
+    }
+
+    fn is_subscribed_to_messages(&self, user: &BareJid) -> bool {
+        self.subscribers().all().get(user).is_some_and(|own| MucSubNode::Messages.is_in(own.nodes))
+    }
+
+    /// A registered person gets the form only if it has the field [`OFFLINE`], whose state the apps read there.
+    fn registration_form(&self, from: &Jid, reserved: Option<&str>) -> Element {
+        let mut query = ElementBuilder::new("query", ns::REGISTER);
+        let mut nick = FormField { is_required: true, ..FormField::new(NICK, "text-single", "Nickname") };
+        if let Some(reserved) = reserved {
+            query = query.open("registered", ns::REGISTER).close();
+            query = query.open("username", ns::REGISTER).text(reserved).close();
+            nick = nick.with_value(reserved);
+        } else {
+            query = query
+                .open("instructions", ns::REGISTER)
+                .text("Choose a nickname to reserve in this room.")
+                .close();
         }
-        let text = "Choose a nickname to reserve in this room.";
-        let query = query.open("instructions", ns::REGISTER).text(text).close();
-        let nick = FormField { is_required: true, ..FormField::new(NICK, "text-single", "Nickname") };
-        query.child(forms::write("form", ns::MUC_REGISTER, [nick]).root()).build()
+        let mut fields = vec![nick];
+        if self.may_subscribe(from) {
+            let value = if self.is_subscribed_to_messages(&from.to_bare()) { "1" } else { "0" };
+            fields.push(
+                FormField::new(OFFLINE, "boolean", "Get messages while not in the room").with_value(value),
+            );
+        } else if reserved.is_some() {
+            return query.build();
+        }
+        query.child(forms::write("form", ns::MUC_REGISTER, fields).root()).build()
     }
 }

@@ -17,6 +17,7 @@ mod non_occupants;
 mod notices;
 mod occupant_sessions;
 mod occupants;
+mod offline_field;
 mod owners;
 mod participants;
 mod private_messages;

@@ -147,7 +147,7 @@ fn registered_nickname_is_reserved() {
     scenario.sends(B, &format!("<iq type='set' id='q' to='{R}'>{}</iq>", register(&form)));
     scenario.assert_received(B, &["<message …<status code='101'/>…", &super::done(B)]);
     scenario.sends(B, &format!("<iq type='get' id='q' to='{R}'>{}</iq>", register("")));
-    scenario.assert_received(B, &["<iq …<registered/><username>bob</username></query></iq>"]);
+    scenario.assert_received(B, &["<iq …<registered/><username>bob</username><x …</x></query></iq>"]);
     scenario.room_dies(R);
     scenario.sends(C, &join("bob"));
     scenario.assert_received(C, &["<presence …<conflict …"]);
