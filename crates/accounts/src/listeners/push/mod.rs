@@ -12,6 +12,7 @@ mod records;
 mod reminders;
 mod schedule;
 mod tigase;
+mod tigase_rooms;
 mod title;
 mod undecided;
 mod xep_0357_push;
@@ -116,6 +117,7 @@ impl AccountListener for PushListener {
                 account.claim_devices();
             }
             AccountFact::DeliveredTransient(stanza) => account.wake_for(at, stanza),
+            AccountFact::PresenceReceived(presence) => account.add_joined_room(presence),
             AccountFact::ClientAwake(name) => account.record_awake(name),
             AccountFact::ClientExpiring(name) => account.remind(at, name),
             AccountFact::ClientEnded(name) => account.cancel_reminder(name),
@@ -153,6 +155,9 @@ impl AccountListener for PushListener {
 
     #[inline]
     fn filter_incoming(account: &mut PushView<'_>, filter_stage: FilterStage, stanza: &Stanza) -> FilterStep {
+        if filter_stage == FilterStage::Last {
+            return account.wake_absent_member(stanza);
+        }
         let child =
             (filter_stage == FilterStage::First).then(|| stanza.child_in(PushResponse::NAMESPACE)).flatten();
         let device_message =

@@ -50,6 +50,10 @@ pub(super) struct TigaseOptions {
     /// The rooms that may wake the client, each with the nickname that a message has to mention, if any. The apps leave
     /// out the rooms that they have muted. `None` if rooms are not filtered.
     rooms: Option<BTreeMap<String, Option<String>>>,
+    /// The rooms that the app knew and has left out of `rooms`. `None` if they are not known: then no room is
+    /// [added](super::tigase_rooms) to `rooms`. It needs format level 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub muted_rooms: Option<BTreeSet<String>>,
 }
 
 /// The key of a client, and the size that its service accepts.
@@ -145,7 +149,34 @@ impl TigaseOptions {
         let rooms = self.rooms.iter().flatten();
         let room_bytes: usize =
             rooms.map(|(room, nickname)| room.len() + nickname.as_ref().map_or(0, String::len)).sum();
-        room_bytes + self.muted.iter().map(String::len).sum::<usize>()
+        let muted = self.muted.iter().chain(self.muted_rooms.iter().flatten());
+        room_bytes + muted.map(String::len).sum::<usize>()
+    }
+
+    /// True if the filter names this room as one that may wake the client.
+    pub(super) fn lists_room(&self, room: &str) -> bool {
+        self.rooms.as_ref().is_some_and(|rooms| rooms.contains_key(room))
+    }
+
+    /// Records which of the rooms that the app knows it has left out, unless they are too many.
+    pub(super) fn record_muted_rooms<'a>(&mut self, known: impl Iterator<Item = &'a str>) {
+        let Some(rooms) = &self.rooms else { return };
+        self.muted_rooms = Some(known.filter(|room| !rooms.contains_key(*room)).map(str::to_owned).collect());
+        if self.filter_bytes() > FILTER_BYTES_MAX {
+            self.muted_rooms = None;
+        }
+    }
+
+    /// Lets a room that is new to the app wake the client. Returns true if that has changed the filter.
+    pub(super) fn add_room(&mut self, room: &str) -> bool {
+        let is_new =
+            !self.lists_room(room) && self.muted_rooms.as_ref().is_some_and(|muted| !muted.contains(room));
+        if !is_new || self.filter_bytes() + room.len() > FILTER_BYTES_MAX {
+            return false;
+        }
+        let Some(rooms) = &mut self.rooms else { return false };
+        rooms.insert(room.to_owned(), None);
+        true
     }
 
     /// True if the filters let this stanza wake the client. `is_contact` says whether the roster has its sender.

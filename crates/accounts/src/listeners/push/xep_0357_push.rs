@@ -159,6 +159,7 @@ pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>
             let node = node.into();
             let mut new = PushRegistration::new(request.now, service, node, resource, options);
             new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
+            account.record_muted_rooms(&mut new);
             new.check_app(account.hosts(), account.jid())?;
             let is_direct = new.own_device(account.jid()).is_some();
             let displaced = account.register(new, is_direct);
@@ -288,7 +289,10 @@ impl PushView<'_> {
             options,
         );
         if let Some(json) = tigase {
-            let tigase = TigaseOptions::from_json(json).ok_or("its key or its filters are invalid")?;
+            let mut tigase = TigaseOptions::from_json(json).ok_or("its key or its filters are invalid")?;
+            if !self.may_write_own_records() {
+                tigase.muted_rooms = None;
+            }
             new.tigase = Some(Box::new(tigase));
         }
         let is_direct = new.own_device(self.jid()).is_some();

@@ -26,6 +26,16 @@ fn enables(scenario: &mut Scenario, extensions: &str) -> String {
     scenario.take(PHONE).concat()
 }
 
+/// Enables what the apps enable, and these filters.
+fn enables_all(scenario: &mut Scenario, filters: &str) {
+    let key = STANDARD.encode(KEY);
+    let extensions = format!(
+        "{filters}<priority xmlns='tigase:push:priority:0'/><jingle xmlns='tigase:push:jingle:0'/>\
+         <encrypt xmlns='{ENCRYPT}' alg='aes-128-gcm' max-size='400'>{key}</encrypt>"
+    );
+    assert!(enables(scenario, &extensions).contains("type='result'"));
+}
+
 /// A phone that is in a room, has enabled what the apps enable and these filters, and sleeps.
 fn new_scenario(filters: &str) -> Scenario {
     new_scenario_at(FormatLevel::NEWEST, filters)
@@ -36,12 +46,7 @@ fn new_scenario_at(level: FormatLevel, filters: &str) -> Scenario {
     scenario.hosts_mut().level = level;
     scenario.come_online(&[PHONE, ROMEO, SERVICE]);
     sleeping::join(&mut scenario);
-    let key = STANDARD.encode(KEY);
-    let extensions = format!(
-        "{filters}<priority xmlns='tigase:push:priority:0'/><jingle xmlns='tigase:push:jingle:0'/>\
-         <encrypt xmlns='{ENCRYPT}' alg='aes-128-gcm' max-size='400'>{key}</encrypt>"
-    );
-    assert!(enables(&mut scenario, &extensions).contains("type='result'"));
+    enables_all(&mut scenario, filters);
     scenario.loses_connection(PHONE);
     scenario
 }
@@ -277,5 +282,48 @@ fn dormant_registration_can_be_disabled_or_replaced() {
         scenario.sends(PHONE, &format!("<iq type='set' id='r'>{payload}</iq>"));
         scenario.sends(PHONE, "<presence/>");
         assert_eq!(records_with(&scenario, "encryption"), [""; 0], "{request}");
+    }
+}
+
+#[test]
+fn room_that_is_joined_later_notifies_unless_the_app_has_muted_it() {
+    let filter = "<groupchat xmlns='tigase:push:filter:groupchat:0'/>";
+    let later = "later@rooms.a.example";
+    for (level, expected) in [(FormatLevel::NEWEST, &[later][..]), (FormatLevel::PREVIOUS, &[])] {
+        let mut scenario = new_scenario_at(level, filter);
+        scenario.come_online(&[PHONE]);
+        // The app can repeat its filter before it has joined the muted room again.
+        enables_all(&mut scenario, filter);
+        for room in [ROOM, later] {
+            let x = format!("<x xmlns='{}'/>", ns::MUC);
+            scenario.sends(ROMEO, &format!("<presence to='{room}/romeo'>{x}</presence>"));
+            let query =
+                format!("<query xmlns='{}'><x xmlns='jabber:x:data' type='submit'/></query>", ns::MUC_OWNER);
+            scenario.sends(ROMEO, &format!("<iq type='set' id='c' to='{room}'>{query}</iq>"));
+            scenario.sends(PHONE, &format!("<presence to='{room}/juliet'>{x}</presence>"));
+        }
+        assert_eq!(records_with(&scenario, later).len(), expected.len());
+        assert_eq!(records_with(&scenario, "muted_rooms").len(), expected.len());
+        scenario.enables_sm(PHONE, true);
+        scenario.loses_connection(PHONE);
+        for room in [ROOM, later] {
+            scenario
+                .sends(ROMEO, &format!("<message to='{room}' type='groupchat'><body>hi</body></message>"));
+        }
+        let senders: Vec<_> =
+            decrypted(&mut scenario).iter().map(|content| content["sender"].clone()).collect();
+        assert_eq!(senders, expected);
+    }
+}
+
+#[test]
+fn groupchat_message_to_the_bare_address_is_refused_unless_its_sender_is_listed() {
+    for (listed, is_listed) in [("romeo@b.example", true), (ROOM, false)] {
+        let rule = format!("<room jid='{listed}' allow='always'/>");
+        let mut scenario =
+            new_scenario(&format!("<groupchat xmlns='tigase:push:filter:groupchat:0'>{rule}</groupchat>"));
+        scenario.sends(ROMEO, "<message to='juliet@a.example' type='groupchat'><body>hi</body></message>");
+        assert_eq!(decrypted(&mut scenario).len(), usize::from(is_listed));
+        assert_eq!(scenario.take(ROMEO).concat().contains("<service-unavailable "), !is_listed);
     }
 }
