@@ -3,6 +3,7 @@
 mod files;
 mod folder;
 mod groups;
+mod push;
 mod rooms;
 mod sql;
 mod stanzas;

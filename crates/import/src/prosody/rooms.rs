@@ -1,5 +1,6 @@
 //! Rooms: the store `config` has settings and affiliations, and `muc_log` the messages.
 
+use super::push::PushImporter;
 use super::stores::{milliseconds, values};
 use crate::collector::ImportCollector;
 use crate::error::Result;
@@ -38,7 +39,12 @@ const OTHERS: &[&str] = &[
 ];
 
 /// Imports the value of a room in `config`.
-pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) -> Result {
+pub(super) fn room(
+    jid: &str,
+    room: &LuaValue,
+    push: &mut PushImporter,
+    collector: &ImportCollector<'_>,
+) -> Result {
     let owner = &TransferOwner::Room(jid.to_owned());
     let data = room.get("_data");
     if data.get("destroyed").is_true() {
@@ -88,6 +94,7 @@ pub(super) fn room(jid: &str, room: &LuaValue, collector: &ImportCollector<'_>) 
         if about.get("hats").is_true() {
             collector.report_omitted(format!("{owner} {jid}"), "hats in rooms")?;
         }
+        push.add_member(owner, &jid, about);
         let [nick, reason] =
             ["reserved_nickname", "reason"].map(|name| about.get(name).text().map(Into::into));
         let affiliation = affiliation.text().unwrap_or_default().to_owned();

@@ -1,6 +1,7 @@
 //! The meaning of each store. A store has a value for each user, or a list of entries.
 
 use super::folder::upload_path;
+use super::push::PushImporter;
 use super::rooms;
 use super::stanzas::to_xml;
 use crate::collector::ImportCollector;
@@ -87,15 +88,17 @@ pub(super) struct ProsodyImporter<'a> {
     uploads: &'a Path,
     /// Snikket's circles.
     groups: RefCell<SharedGroups>,
+    push: RefCell<PushImporter>,
 }
 
 impl<'a> ProsodyImporter<'a> {
     pub(super) fn new(collector: &'a ImportCollector<'a>, uploads: &'a Path) -> Self {
-        Self { collector, uploads, groups: RefCell::default() }
+        Self { collector, uploads, groups: RefCell::default(), push: RefCell::default() }
     }
 
-    /// Adds the groups, once all stores are read.
+    /// Adds the subscribers of rooms and the groups, once all stores are read.
     pub(super) fn finish(self) -> Result {
+        self.push.into_inner().finish(self.collector)?;
         self.groups.into_inner().finish(self.collector)
     }
 
@@ -130,20 +133,14 @@ impl<'a> ProsodyImporter<'a> {
                 self.add_element(&TransferOwner::Room(location.address()), value, TransferRecord::Card)
             }
             "archive_prefs" | "archive2_prefs" => collector.add(account, preferences(value)),
-            "cloud_notify" => value.named().try_for_each(|(_, push)| {
-                if push.get("encryption").is_true() {
-                    let reason = "keys and filters of push registrations: the app has to register again";
-                    collector.report_omitted(account, reason)?;
-                }
-                collector.add(account, registration(push))
-            }),
+            "cloud_notify" => self.push.borrow_mut().add_registrations(&location.address(), value, collector),
             "pep" => value.named().try_for_each(|(name, node)| self.add_node(account, &name, node)),
             "pubsub_nodes" => self.add_node(
                 &TransferOwner::Node { service: location.host.to_owned(), name: location.user.to_owned() },
                 "",
                 value,
             ),
-            "config" => rooms::room(&location.address(), value, collector),
+            "config" => rooms::room(&location.address(), value, &mut self.push.borrow_mut(), collector),
             "tombstones" => {
                 let host = TransferOwner::Host(location.host.to_owned());
                 value
@@ -394,10 +391,4 @@ fn preferences(value: &LuaValue) -> TransferRecord {
         sorted(value.named().filter(|(_, rule)| rule.is_true() == is_archived).map(|(jid, _)| jid))
     };
     TransferRecord::Preferences { default: default.to_owned(), always: list(true), never: list(false) }
-}
-
-fn registration(push: &LuaValue) -> TransferRecord {
-    let text = |name| push.get(name).text().unwrap_or_default().to_owned();
-    let options = to_xml(push.get("options"), false);
-    TransferRecord::Push { service: text("jid"), node: text("node"), resource: None, options, tigase: None }
 }

@@ -515,6 +515,42 @@ fn snikket_keeps_circles_and_restrictions() {
 }
 
 #[test]
+fn snikket_keeps_push_filters_and_the_members_whom_a_room_reaches() {
+    let registration = |key: &str| {
+        format!(
+            "return {{ x = {{ jid = 'p'; node = 'n'; filter_unknown = true; muted_jids = {{ ['m@h'] = true }};
+                encryption = {{ algorithm = 'aes-128-gcm'; key_base64 = '{key}' }};
+                groupchat_rules = {{ ['1@r'] = {{ when = 'always' }}; ['2@r'] = {{ when = 'mentioned'; nick = 'A' }};
+                    ['3@r'] = {{ when = 'never' }} }} }} }}"
+        )
+    };
+    let usable = registration("AAAAAAAAAAAAAAAAAAAAAA==");
+    let room =
+        "return { _data = { persistent = true }; ['a@h'] = 'owner'; ['b@h'] = 'member'; ['c@h'] = 'member';
+        ['d@h'] = 'member'; _affiliation_data = {
+            ['a@h'] = { reserved_nickname = 'A' }; ['b@h'] = { reserved_nickname = 'B' };
+            ['c@h'] = { reserved_nickname = 'C'; offline_delivery = false };
+            ['d@h'] = { reserved_nickname = 'D'; offline_delivery = true } } }";
+    let files = [
+        ("h/accounts/a.dat", ACCOUNT),
+        ("h/accounts/b.dat", ACCOUNT),
+        ("h/accounts/c.dat", ACCOUNT),
+        ("h/cloud_notify/a.dat", &usable),
+        ("h/cloud_notify/b.dat", &registration("AAAA")),
+        ("h/cloud_notify/c.dat", &usable),
+        ("r/config/1.dat", room),
+    ];
+    let (all, report) = pieces(&files, "").unwrap();
+    let push = &pieces_by_kind(&all, "a@h", "push")[0];
+    let extensions: Value = serde_json::from_str(push["tigase"].as_str().unwrap()).unwrap();
+    let filters = ["ignores_unknown", "muted", "rooms", "muted_rooms"].map(|name| &extensions[name]);
+    assert_eq!(json!(filters), json!([true, ["m@h"], { "1@r": null, "2@r": "A" }, ["3@r"]]));
+    assert_eq!(report.left_out["keys of push registrations: it is no key of aes-128-gcm"].names, ["b@h"]);
+    let subscribers = pieces_by_kind(&all, "1@r", "room_subscriber");
+    assert_eq!(Vec::from_iter(subscribers.iter().map(|subscriber| &subscriber["nick"])), ["A", "D"]);
+}
+
+#[test]
 fn latest_activity_in_prosody_is_the_logout() {
     let files = [
         ("h/accounts/a.dat", ACCOUNT),
