@@ -10,6 +10,7 @@ mod listeners;
 mod messages;
 mod nodes;
 mod pep;
+mod phones;
 mod remote;
 mod request;
 mod rooms;

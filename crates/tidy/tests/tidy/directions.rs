@@ -128,6 +128,7 @@ const ALLOWED_DEV_DEPENDENCIES: &[(&str, &str)] = &[
     ("config", "config"),
     ("logins", "testkit"),
     ("runtime", "entities"),
+    ("scenarios", "import"),
     ("scripting", "scripting"),
     ("server", "server"),
     ("server", "testkit"),
