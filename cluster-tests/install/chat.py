@@ -29,12 +29,8 @@ class Client(ClientXMPP):
     def __init__(self, name, domain=DOMAIN):
         """Without a name, the client is a guest."""
         address = f"{name}@{domain}" if name else domain
-        super().__init__(address, f"secret of {address}", sasl_mech="SCRAM-SHA-512" if name else "ANONYMOUS")
+        super().__init__(address, f"secret of {address}", sasl_mech=None if name else "ANONYMOUS")
         self.register_plugin("xep_0045")
-        # slixmpp 1.8 has only the channel binding of TLS 1.2, and says all the same that it could.
-        mechanisms = self["feature_mechanisms"]
-        known = mechanisms.sasl_callback
-        mechanisms.sasl_callback = lambda *values: known(*values) | {"channel_binding": None}
         self.bodies = asyncio.Queue()
         self.is_lost = False
         self.add_event_handler("message", lambda message: self.bodies.put_nowait(message["body"]))

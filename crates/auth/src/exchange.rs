@@ -7,8 +7,9 @@ use stentor_xmpp::{BareJid, legacy_localpart};
 
 use crate::limits::{MESSAGE_BYTES_MAX, PROVIDER_MESSAGE_BYTES_MAX};
 use crate::{
-    AuthBackendError, CredentialLookup, Mechanism, MechanismOffer, PasswordCheck, PasswordVerdict,
-    ProviderLogin, ProviderVerdict, SaslFailure, ServerNonce, ServerSecret, external, plain, provider, scram,
+    AuthBackendError, CredentialLookup, LoginRefusal, Mechanism, MechanismOffer, PasswordCheck,
+    PasswordVerdict, ProviderLogin, ProviderVerdict, SaslFailure, ServerNonce, ServerSecret, external, plain,
+    provider, scram,
 };
 
 /// The next step. Debug output does not show the data.
@@ -35,7 +36,7 @@ pub enum SaslStep {
         data: Option<Vec<u8>>,
     },
     /// Authentication has failed. The exchange has ended.
-    Failure(SaslFailure),
+    Failure(LoginRefusal),
 }
 
 /// One authentication. A call out of order makes it fail, and it can never succeed afterwards. If the client sends
@@ -165,12 +166,12 @@ impl SaslExchange {
             ExchangeState::Provider(domain, error_challenge) => {
                 provider::message(self.mechanism, domain, error_challenge, message)
             }
-            ExchangeState::BearerRejected => Err(SaslFailure::NotAuthorized),
+            ExchangeState::BearerRejected => Err(LoginRefusal::DeniedByProvider),
             // XEP-0175 2: a guest may send trace information, which is ignored.
             ExchangeState::Anonymous(identity) => {
                 Ok((ExchangeState::Done, SaslStep::Success { identity, data: None }))
             }
-            _ => Err(SaslFailure::MalformedRequest),
+            _ => Err(SaslFailure::MalformedRequest.into()),
         };
         self.advance(next)
     }
@@ -190,7 +191,7 @@ impl SaslExchange {
             ExchangeState::ScramLookup(state) => Ok(state.on_credentials(lookup)),
             ExchangeState::PlainLookup(state) => Ok(state.on_credentials(lookup)),
             ExchangeState::ExternalLookup(identity) => external::on_credentials(identity, lookup),
-            _ => Err(SaslFailure::TemporaryAuthFailure),
+            _ => Err(SaslFailure::TemporaryAuthFailure.into()),
         };
         self.advance(next)
     }
@@ -199,7 +200,7 @@ impl SaslExchange {
     pub fn on_password_verdict(&mut self, verdict: PasswordVerdict) -> SaslStep {
         let next = match mem::replace(&mut self.state, ExchangeState::Done) {
             ExchangeState::PlainCheck(identity) => plain::on_verdict(identity, verdict),
-            _ => Err(SaslFailure::TemporaryAuthFailure),
+            _ => Err(SaslFailure::TemporaryAuthFailure.into()),
         };
         self.advance(next)
     }
@@ -208,7 +209,7 @@ impl SaslExchange {
     pub fn on_provider_verdict(&mut self, verdict: ProviderVerdict) -> SaslStep {
         let next = match mem::replace(&mut self.state, ExchangeState::Done) {
             ExchangeState::ProviderPending(error_challenge) => provider::verdict(error_challenge, verdict),
-            _ => Err(SaslFailure::TemporaryAuthFailure),
+            _ => Err(SaslFailure::TemporaryAuthFailure.into()),
         };
         self.advance(next)
     }
@@ -218,20 +219,20 @@ impl SaslExchange {
         self.state
     }
 
-    fn advance(&mut self, next: Result<(ExchangeState, SaslStep), SaslFailure>) -> SaslStep {
+    fn advance(&mut self, next: Result<(ExchangeState, SaslStep), LoginRefusal>) -> SaslStep {
         match next {
             Ok((_, SaslStep::Success { .. })) if self.is_disabled => self.fail(SaslFailure::AccountDisabled),
             Ok((state, step)) => {
                 self.state = state;
                 step
             }
-            Err(failure) => self.fail(failure),
+            Err(refusal) => self.fail(refusal),
         }
     }
 
-    fn fail(&mut self, failure: SaslFailure) -> SaslStep {
+    fn fail(&mut self, refusal: impl Into<LoginRefusal>) -> SaslStep {
         self.state = ExchangeState::Done;
-        SaslStep::Failure(failure)
+        SaslStep::Failure(refusal.into())
     }
 }
 
@@ -247,7 +248,7 @@ impl fmt::Debug for SaslStep {
             Self::Success { identity, .. } => {
                 f.debug_struct("Success").field("identity", identity).finish_non_exhaustive()
             }
-            Self::Failure(failure) => f.debug_tuple("Failure").field(failure).finish(),
+            Self::Failure(refusal) => f.debug_tuple("Failure").field(refusal).finish(),
         }
     }
 }
@@ -269,11 +270,11 @@ pub fn legacy_spelling(account: &BareJid) -> Option<BareJid> {
 
 /// The account for a simple user name (RFC 6120 6.3.7) at a domain. An authorization identity must be the account's
 /// bare JID (6.3.8).
-pub(crate) fn identity(username: &str, authzid: Option<&str>, domain: &str) -> Result<BareJid, SaslFailure> {
-    let identity = BareJid::new(Some(username), domain).map_err(|_| SaslFailure::NotAuthorized)?;
+pub(crate) fn identity(username: &str, authzid: Option<&str>, domain: &str) -> Result<BareJid, LoginRefusal> {
+    let identity = BareJid::new(Some(username), domain).map_err(|_| LoginRefusal::InvalidUsername)?;
     match authzid.map(BareJid::parse) {
         None => Ok(identity),
         Some(Ok(authzid)) if authzid == identity => Ok(identity),
-        Some(_) => Err(SaslFailure::InvalidAuthzid),
+        Some(_) => Err(SaslFailure::InvalidAuthzid.into()),
     }
 }

@@ -3,7 +3,7 @@
 use stentor_xmpp::BareJid;
 
 use crate::exchange::{ExchangeState, SaslStep};
-use crate::{CredentialLookup, SaslFailure};
+use crate::{CredentialLookup, LoginRefusal, SaslFailure};
 
 /// The state before the client's message.
 pub(crate) struct ExternalStart {
@@ -13,11 +13,11 @@ pub(crate) struct ExternalStart {
 
 impl ExternalStart {
     /// Handles the message, which is the authorization identity or empty.
-    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
         let identity = match (message, self.identities.as_slice()) {
             ([], [only]) => only.clone(),
             // XEP-0178 2: if the certificate has several addresses, the client must name one.
-            ([], _) => return Err(SaslFailure::InvalidAuthzid),
+            ([], _) => return Err(SaslFailure::InvalidAuthzid.into()),
             (authzid, identities) => std::str::from_utf8(authzid)
                 .ok()
                 .and_then(|authzid| BareJid::parse(authzid).ok())
@@ -32,10 +32,10 @@ impl ExternalStart {
 pub(crate) fn on_credentials(
     identity: BareJid,
     lookup: CredentialLookup,
-) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
     match lookup {
         CredentialLookup::Account(_) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
-        CredentialLookup::Disabled(_) => Err(SaslFailure::AccountDisabled),
-        CredentialLookup::NotFound(_) => Err(SaslFailure::NotAuthorized),
+        CredentialLookup::Disabled(_) => Err(SaslFailure::AccountDisabled.into()),
+        CredentialLookup::NotFound(_) => Err(LoginRefusal::UnknownAccount),
     }
 }

@@ -5,7 +5,7 @@ use stentor_xmpp::BareJid;
 
 use crate::channel_binding::ChannelBindingType;
 use crate::exchange::identity;
-use crate::{HashAlgorithm, Mechanism, MechanismOffer, SaslFailure};
+use crate::{HashAlgorithm, LoginRefusal, Mechanism, MechanismOffer, SaslFailure};
 
 /// The channel binding of each mechanism, the stronger first.
 const MECHANISMS: [Option<ChannelBindingType>; 3] =
@@ -36,10 +36,10 @@ impl MechanismOffer {
     ///
     /// # Errors
     /// The mechanism is not offered, or the message is malformed.
-    pub fn token_proof(&self, mechanism: &str, message: &[u8]) -> Result<TokenProof, SaslFailure> {
+    pub fn token_proof(&self, mechanism: &str, message: &[u8]) -> Result<TokenProof, LoginRefusal> {
         let offered = self.token_mechanisms().find(|offered| offered.name() == mechanism);
         let Some(Mechanism::HashedToken(binding)) = offered else {
-            return Err(SaslFailure::InvalidMechanism);
+            return Err(SaslFailure::InvalidMechanism.into());
         };
         let end = message.iter().position(|byte| *byte == 0).ok_or(SaslFailure::MalformedRequest)?;
         let (username, proof) = message.split_at(end);
@@ -107,7 +107,13 @@ mod tests {
         let proof = bound.token_proof("HT-SHA-256-EXPR", &message(&[8; 32])).unwrap();
         assert!(proof.check("secret").is_none(), "it is bound to another connection");
         assert!(plain.token_proof("HT-SHA-256-NONE", &message(&[])).unwrap().check("secret").is_some());
-        assert_eq!(plain.token_proof("HT-SHA-256-EXPR", b"a\0b").unwrap_err(), SaslFailure::InvalidMechanism);
-        assert_eq!(plain.token_proof("HT-SHA-256-NONE", b"a").unwrap_err(), SaslFailure::MalformedRequest);
+        assert_eq!(
+            plain.token_proof("HT-SHA-256-EXPR", b"a\0b").unwrap_err().condition(),
+            SaslFailure::InvalidMechanism
+        );
+        assert_eq!(
+            plain.token_proof("HT-SHA-256-NONE", b"a").unwrap_err().condition(),
+            SaslFailure::MalformedRequest
+        );
     }
 }

@@ -43,6 +43,7 @@ mod offer;
 pub mod payload;
 mod plain;
 mod provider;
+mod refusal;
 mod scram;
 #[cfg(test)]
 mod tests;
@@ -62,4 +63,5 @@ pub use mechanism::{Mechanism, MechanismFamily};
 pub use offer::{MechanismOffer, NS_CHANNEL_BINDING, SaslSettings, StreamSecurity};
 pub use plain::{PasswordCheck, PasswordForms, PasswordVerdict};
 pub use provider::{LoginProviders, ProviderFuture, ProviderLogin, ProviderVerdict};
+pub use refusal::LoginRefusal;
 pub use scram::ServerNonce;

@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use crate::credential::{ScramKeys, sasl_prepare};
 use crate::exchange::{ExchangeState, SaslStep, identity};
-use crate::{CredentialLookup, HashAlgorithm, Iterations, SaslFailure, ServerSecret};
+use crate::{CredentialLookup, HashAlgorithm, Iterations, LoginRefusal, SaslFailure, ServerSecret};
 
 /// The hash functions for the check. The first one for which the account has keys is used.
 const HASHES: [HashAlgorithm; 3] = [HashAlgorithm::Sha256, HashAlgorithm::Sha512, HashAlgorithm::Sha1];
@@ -50,24 +50,24 @@ impl std::fmt::Debug for PasswordForms {
 }
 
 /// The account and the password in the client's message.
-pub(crate) fn parse<'a>(message: &'a [u8], domain: &str) -> Result<(BareJid, &'a str), SaslFailure> {
+pub(crate) fn parse<'a>(message: &'a [u8], domain: &str) -> Result<(BareJid, &'a str), LoginRefusal> {
     let mut parts = message.split(|byte| *byte == 0).map(std::str::from_utf8);
     let (Some(Ok(authzid)), Some(Ok(username)), Some(Ok(password)), None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
-        return Err(SaslFailure::MalformedRequest);
+        return Err(SaslFailure::MalformedRequest.into());
     };
     if username.is_empty() || password.is_empty() {
-        return Err(SaslFailure::MalformedRequest);
+        return Err(SaslFailure::MalformedRequest.into());
     }
     let authzid = Some(authzid).filter(|authzid| !authzid.is_empty());
     Ok((identity(username, authzid, domain)?, password))
 }
 
 impl PlainStart {
-    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    pub(crate) fn on_message(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
         let (identity, password) = parse(message, &self.domain)?;
-        let password = PasswordForms::new(password).ok_or(SaslFailure::NotAuthorized)?;
+        let password = PasswordForms::new(password).ok_or(LoginRefusal::WrongPassword)?;
         let plain_lookup = PlainLookup { identity: identity.clone(), password, start: self };
         Ok((ExchangeState::PlainLookup(plain_lookup), SaslStep::NeedCredentials { identity }))
     }
@@ -87,7 +87,8 @@ pub struct PasswordCheck {
     password: PasswordForms,
     hash: HashAlgorithm,
     keys: ScramKeys,
-    is_known: bool,
+    /// Why the keys are fake. `None` if they are the account's.
+    fake_reason: Option<LoginRefusal>,
 }
 
 impl PasswordCheck {
@@ -104,9 +105,9 @@ impl PasswordCheck {
         let (credential, exists) = lookup.into_parts();
         let real = HASHES.into_iter().find_map(|hash| Some((hash, credential.keys(hash)?)));
         let real = if exists { real } else { None };
-        let is_known = real.is_some();
+        let fake_reason = LoginRefusal::for_fake_keys(exists, real.is_some());
         let (hash, keys) = real.unwrap_or((preferred, &fake));
-        Self { password, hash, keys: keys.clone(), is_known }
+        Self { password, hash, keys: keys.clone(), fake_reason }
     }
 
     /// Checks the password. This takes the same time for an account that does not exist.
@@ -120,7 +121,8 @@ impl PasswordCheck {
                 .verify_proof(|stored_key| stored_key.constant_time_eq(derived.stored_key.as_bytes()));
             is_proven |= proven.is_some();
         }
-        PasswordVerdict { is_valid: is_proven & self.is_known }
+        let wrong_password = (!is_proven).then_some(LoginRefusal::WrongPassword);
+        PasswordVerdict { refusal: self.fake_reason.or(wrong_password) }
     }
 }
 
@@ -133,22 +135,22 @@ impl std::fmt::Debug for PasswordCheck {
 /// The result of a [`PasswordCheck`]. Pass it to the exchange that requested the check.
 #[derive(Debug)]
 pub struct PasswordVerdict {
-    is_valid: bool,
+    refusal: Option<LoginRefusal>,
 }
 
 impl PasswordVerdict {
     /// True if the account exists, and has this password.
     pub fn is_valid(&self) -> bool {
-        self.is_valid
+        self.refusal.is_none()
     }
 }
 
 pub(crate) fn on_verdict(
     identity: BareJid,
     verdict: PasswordVerdict,
-) -> Result<(ExchangeState, SaslStep), SaslFailure> {
-    if !verdict.is_valid {
-        return Err(SaslFailure::NotAuthorized);
+) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
+    if let Some(refusal) = verdict.refusal {
+        return Err(refusal);
     }
     Ok((ExchangeState::Done, SaslStep::Success { identity, data: None }))
 }
@@ -161,14 +163,14 @@ mod tests {
     #[test]
     fn unknown_account_fails_even_with_right_keys() {
         let keys = ScramKeys::derive(HashAlgorithm::Sha256, b"pencil", vec![1], Iterations::default());
-        let check = |is_known| {
+        let check = |fake_reason| {
             let password = PasswordForms::new("pencil").unwrap();
-            PasswordCheck { password, hash: HashAlgorithm::Sha256, keys: keys.clone(), is_known }
+            PasswordCheck { password, hash: HashAlgorithm::Sha256, keys: keys.clone(), fake_reason }
                 .run()
-                .is_valid
+                .is_valid()
         };
-        assert!(check(true));
-        assert!(!check(false));
+        assert!(check(None));
+        assert!(!check(Some(LoginRefusal::UnknownAccount)));
     }
 
     #[test]
@@ -185,8 +187,8 @@ mod tests {
             let hash = HashAlgorithm::Sha1;
             let keys = ScramKeys::derive(hash, stored.as_bytes(), vec![1], Iterations::new(4_096).unwrap());
             let password = PasswordForms::new(typed).unwrap();
-            let verdict = PasswordCheck { password, hash, keys, is_known: true }.run();
-            assert_eq!(verdict.is_valid, expected, "{typed:?}");
+            let verdict = PasswordCheck { password, hash, keys, fake_reason: None }.run();
+            assert_eq!(verdict.is_valid(), expected, "{typed:?}");
         }
         assert!(PasswordForms::new("\u{ad}").is_none());
     }

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::exchange::{ExchangeState, SaslStep};
 use crate::scram::decode_sasl_name;
-use crate::{AuthBackendError, Mechanism, MechanismOffer, SaslFailure, plain};
+use crate::{AuthBackendError, LoginRefusal, Mechanism, MechanismOffer, SaslFailure, plain};
 
 /// The separator of OAUTHBEARER's pairs (RFC 7628 3.1).
 const SEPARATOR: char = '\u{1}';
@@ -74,7 +74,7 @@ pub(crate) fn message(
     domain: String,
     error_challenge: ErrorChallenge,
     message: &[u8],
-) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
     let (account, secret) = match mechanism {
         Mechanism::OAuthBearer => parse_bearer(message, &domain)?,
         _ => plain::parse(message, &domain).map(|(account, password)| (Some(account), password))?,
@@ -94,14 +94,15 @@ pub(crate) fn message(
 pub(crate) fn verdict(
     error_challenge: ErrorChallenge,
     verdict: ProviderVerdict,
-) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
     match (verdict, error_challenge) {
         (Ok(identity), _) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
         // RFC 7628 3.2.3: the failure follows the client's response to this challenge.
         (Err(SaslFailure::NotAuthorized), Some(error_challenge)) => {
             Ok((ExchangeState::BearerRejected, SaslStep::Challenge(error_challenge)))
         }
-        (Err(failure), _) => Err(failure),
+        (Err(SaslFailure::NotAuthorized), None) => Err(LoginRefusal::DeniedByProvider),
+        (Err(failure), _) => Err(failure.into()),
     }
 }
 

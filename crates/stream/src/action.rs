@@ -1,6 +1,6 @@
 //! The requests of a stream to its caller.
 
-use stentor_auth::{Mechanism, PasswordCheck, ProviderLogin, SaslFailure};
+use stentor_auth::{LoginRefusal, Mechanism, PasswordCheck, ProviderLogin};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StreamCondition, StreamError};
 
 use crate::xep_0484::ClientLogin;
@@ -60,13 +60,13 @@ pub enum ClientStreamAction {
     /// The authenticated client has identified its installation. Store that, with its next token, and respond with
     /// [`on_client_recorded`](crate::ClientStream::on_client_recorded).
     RecordClient(Box<ClientLogin>),
-    /// Authentication failed, and `<failure/>` is in the output. The client may try again. The caller counts failures
+    /// Authentication failed, and `<failure/>` is in the output. The client may try again. The caller counts guesses
     /// for each account and address.
     AuthenticationFailed {
         /// The account, if the client has named one.
         account: Option<BareJid>,
         /// The reason.
-        failure: SaslFailure,
+        refusal: LoginRefusal,
     },
     /// XEP-0077 3.1: an unauthenticated client requests the registration form, or registers. Respond with
     /// [`send_registration_response`](crate::ClientStream::send_registration_response).

@@ -5,8 +5,8 @@ use std::mem;
 use std::sync::Arc;
 
 use stentor_auth::{
-    AuthBackendError, CredentialLookup, Mechanism, MechanismOffer, PasswordVerdict, ProviderVerdict,
-    SaslExchange, SaslFailure, SaslStep, ServerNonce, TokenProof, TokenVerdict, payload,
+    AuthBackendError, CredentialLookup, LoginRefusal, Mechanism, MechanismOffer, PasswordVerdict,
+    ProviderVerdict, SaslExchange, SaslFailure, SaslStep, ServerNonce, TokenProof, TokenVerdict, payload,
 };
 use stentor_xml::{RawElement, XmlLimits};
 use stentor_xmpp::{
@@ -117,7 +117,7 @@ impl AuthenticationStage {
                 if is_sasl2 && element.attribute("mechanism").is_some_and(|name| name.starts_with("HT-")) {
                     return match self.start_token_auth(element, context) {
                         Ok(()) => Ok(None),
-                        Err(failure) => self.fail(failure, context, out),
+                        Err(refusal) => self.fail(refusal, context, out),
                     };
                 }
                 if is_sasl2 { self.start_sasl2(element, context) } else { self.start_sasl(element, context) }
@@ -159,12 +159,12 @@ impl AuthenticationStage {
         &mut self,
         element: &RawElement<'_>,
         context: &mut ClientStreamContext,
-    ) -> Result<(), SaslFailure> {
+    ) -> Result<(), LoginRefusal> {
         let mechanism = element.attribute("mechanism").unwrap_or_default();
         let (inline, response) = InlineRequests::parse(element)?;
         let proof = self.offer.token_proof(&mechanism, &response.unwrap_or_default())?;
         if inline.token_request.fast.is_none() {
-            return Err(SaslFailure::MalformedRequest);
+            return Err(SaslFailure::MalformedRequest.into());
         }
         let id = inline.client.as_ref().ok_or(SaslFailure::MalformedRequest)?.id.clone();
         let account = proof.identity().clone();
@@ -206,7 +206,7 @@ impl AuthenticationStage {
                 Ok(Some(self.succeed(proof.identity().clone(), proof.mechanism(), inline, old, context)))
             }
             Some(TokenVerdict::Expired) => self.fail(SaslFailure::CredentialsExpired, context, out),
-            Some(TokenVerdict::Invalid) | None => self.fail(SaslFailure::NotAuthorized, context, out),
+            Some(TokenVerdict::Invalid) | None => self.fail(LoginRefusal::InvalidToken, context, out),
         }
     }
 
@@ -401,7 +401,7 @@ impl AuthenticationStage {
                     ClientSecurity::Authenticated { host: Arc::clone(&self.host), account: identity };
                 return Ok(Some(ClientStage::Header(security)));
             }
-            SaslStep::Failure(failure) => return self.fail(failure, context, out),
+            SaslStep::Failure(refusal) => return self.fail(refusal, context, out),
         }
         Ok(None)
     }
@@ -429,8 +429,11 @@ impl AuthenticationStage {
     ) -> ClientTransition {
         self.state = AuthenticationState::Idle;
         let account = self.account.take();
-        let failure = SaslFailure::TemporaryAuthFailure;
-        context.action = Some(ClientStreamAction::AuthenticationFailed { account, failure });
+        let refusal = match reason {
+            PostponeReason::ServerError => SaslFailure::TemporaryAuthFailure.into(),
+            PostponeReason::TooManyFailures => LoginRefusal::TooManyFailures,
+        };
+        context.action = Some(ClientStreamAction::AuthenticationFailed { account, refusal });
         Err(reason.into())
     }
 
@@ -441,10 +444,12 @@ impl AuthenticationStage {
     /// Reports a failed authentication to the client and to the caller (6.4.5).
     fn fail(
         &mut self,
-        failure: SaslFailure,
+        refusal: impl Into<LoginRefusal>,
         context: &mut ClientStreamContext,
         out: &mut Vec<u8>,
     ) -> ClientTransition {
+        let refusal = refusal.into();
+        let failure = refusal.condition();
         if failure == SaslFailure::TemporaryAuthFailure {
             return self.end_temporarily(PostponeReason::ServerError, context);
         }
@@ -454,8 +459,13 @@ impl AuthenticationStage {
         context.write(out, |out| {
             if is_sasl2 { xep_0388::write_failure(failure, out) } else { failure.write_to(out) }
         });
-        context.action =
-            Some(ClientStreamAction::AuthenticationFailed { account: self.account.take(), failure });
+        let account = self.account.take().or_else(|| refusal.account().cloned());
+        let is_about_mechanism = refusal.is_about_mechanism();
+        context.action = Some(ClientStreamAction::AuthenticationFailed { account, refusal });
+        // A client may try each offered mechanism in turn, and there are more of them than 6.4.5 allows retries.
+        if is_about_mechanism {
+            return context.count_rejection();
+        }
         self.count_failure(context)?;
         Ok(None)
     }

@@ -38,9 +38,9 @@ pub const AUTHENTICATIONS_MAX: u8 = 5;
 
 const _: () = assert!(3 <= AUTHENTICATIONS_MAX && AUTHENTICATIONS_MAX <= 6);
 
-/// Refused requests on one connection. The last one ends the stream. These are failed binds, stream management out of
-/// order, and registration requests of unauthenticated clients. A valid client causes few or none. The count starts
-/// again after a successful registration.
+/// Refused requests on one connection. The last one ends the stream. These are refused SASL mechanisms, failed binds,
+/// stream management out of order, and registration requests of unauthenticated clients. A client that tries all six
+/// SCRAM mechanisms in vain stays below it. The count starts again after a successful registration.
 pub const REJECTIONS_MAX: u8 = 10;
 
 /// Bytes of the tag that a client requests as the prefix of its resource (XEP-0386 3.2). A longer one is ignored.

@@ -14,7 +14,7 @@ use crate::credential::ScramKeys;
 use crate::exchange::{ExchangeState, SaslStep, identity};
 use crate::hash::SecretKey;
 use crate::limits::NONCE_RANDOM_BYTES;
-use crate::{CredentialLookup, HashAlgorithm, MechanismOffer, SaslFailure, ServerSecret};
+use crate::{CredentialLookup, HashAlgorithm, LoginRefusal, MechanismOffer, SaslFailure, ServerSecret};
 use message::{ChannelBindingFlag, ClientFinalMessage, ClientFirstMessage};
 
 /// The server's part of a nonce. It must be used for one exchange only.
@@ -70,14 +70,15 @@ pub(crate) struct ScramChallenge {
     /// `AuthMessage` up to the comma before the client's final message.
     messages: String,
     keys: ScramKeys,
-    is_known: bool,
+    /// Why the keys are fake. `None` if they are the account's.
+    fake_reason: Option<LoginRefusal>,
 }
 
 impl ScramStart {
-    pub(crate) fn on_client_first(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    pub(crate) fn on_client_first(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
         let first = ClientFirstMessage::parse(message)?;
-        let binding = self.binding(first.flag)?;
         let identity = identity(&first.username, first.authzid.as_deref(), &self.offer.domain)?;
+        let binding = self.binding(first.flag, &identity)?;
         let mut binding_input = first.gs2_header.as_bytes().to_vec();
         binding_input.extend_from_slice(binding);
         let scram_lookup = ScramLookup {
@@ -91,18 +92,20 @@ impl ScramStart {
     }
 
     /// The channel binding data. Empty without channel binding (RFC 5802 6).
-    fn binding(&self, flag: ChannelBindingFlag<'_>) -> Result<&[u8], SaslFailure> {
+    fn binding(&self, flag: ChannelBindingFlag<'_>, account: &BareJid) -> Result<&[u8], LoginRefusal> {
         match flag {
             // The client supports channel binding, but did not see it in the offer. So an attacker has removed it.
-            ChannelBindingFlag::NotOffered if self.offer.offers_plus() => Err(SaslFailure::NotAuthorized),
+            ChannelBindingFlag::NotOffered if self.offer.offers_plus() => {
+                Err(LoginRefusal::ChannelBindingDowngrade(account.clone()))
+            }
             ChannelBindingFlag::NotOffered | ChannelBindingFlag::Unsupported if !self.is_plus => Ok(&[]),
             ChannelBindingFlag::Used(name) if self.is_plus => ChannelBindingType::ALL
                 .into_iter()
                 .find(|kind| kind.name() == name)
                 .and_then(|kind| self.offer.bindings.data(kind))
-                .ok_or(SaslFailure::NotAuthorized),
+                .ok_or_else(|| LoginRefusal::UnsupportedChannelBinding(account.clone())),
             // The flag does not match the chosen mechanism (RFC 5801 5).
-            _ => Err(SaslFailure::MalformedRequest),
+            _ => Err(SaslFailure::MalformedRequest.into()),
         }
     }
 }
@@ -115,7 +118,7 @@ impl ScramLookup {
         // In both cases one set of keys is copied and both are dropped, so the time is the same.
         let real = credential.keys(hash);
         let real = if exists { real } else { None };
-        let is_known = real.is_some();
+        let fake_reason = LoginRefusal::for_fake_keys(exists, real.is_some());
         let keys = real.unwrap_or(&fake).clone();
         let salt = STANDARD.encode(&keys.salt);
         let mut server_first = format!("r={},s={salt},i={}", self.nonce, keys.iterations.get());
@@ -130,7 +133,7 @@ impl ScramLookup {
             nonce: self.nonce,
             messages: format!("{},{server_first},", self.client_first_bare),
             keys,
-            is_known,
+            fake_reason,
         };
         (ExchangeState::ScramChallenged(Box::new(challenge)), SaslStep::Challenge(server_first.into_bytes()))
     }
@@ -143,7 +146,7 @@ fn downgrade_protection_hash(offer: &MechanismOffer, hash: HashAlgorithm) -> Sec
 }
 
 impl ScramChallenge {
-    pub(crate) fn on_client_final(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), SaslFailure> {
+    pub(crate) fn on_client_final(self, message: &[u8]) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
         let last = ClientFinalMessage::parse(message)?;
         let auth_message: [&[u8]; 2] = [self.messages.as_bytes(), last.without_proof.as_bytes()];
         let proven = self.keys.verify_proof(|stored_key| {
@@ -154,10 +157,13 @@ impl ScramChallenge {
         let is_proof_length = last.proof.len() == self.hash.output_bytes();
         let is_binding = self.binding_input.constant_time_eq(&last.channel_binding);
         let is_nonce = SecretKey::new(self.nonce.into_bytes()).constant_time_eq(last.nonce.as_bytes());
-        let is_valid = is_proof_length & is_binding & is_nonce & self.is_known;
-        let server_key = match proven {
-            Some(server_key) if is_valid => server_key,
-            _ => return Err(SaslFailure::NotAuthorized),
+        // All comparisons are done by now, so the time does not depend on which of them has failed.
+        let server_key = match (self.fake_reason, proven) {
+            _ if !is_binding => return Err(LoginRefusal::WrongChannelBinding),
+            _ if !is_nonce => return Err(LoginRefusal::WrongNonce),
+            (Some(reason), _) => return Err(reason),
+            (None, Some(server_key)) if is_proof_length => server_key,
+            (None, _) => return Err(LoginRefusal::WrongPassword),
         };
         let signature = self.hash.hmac(server_key.as_bytes(), &auth_message);
         let data = format!("v={}", STANDARD.encode(signature.as_bytes())).into_bytes();
@@ -173,18 +179,18 @@ mod tests {
     /// The check fails even if the fake keys happen to match the password.
     #[test]
     fn unknown_account_fails_even_with_right_keys() {
-        let check = |is_known| {
+        let check = |fake_reason| {
             let client_first = "n,,n=user,r=abc";
             let mut exchange = start(&tls(Default::default()), "SCRAM-SHA-1", "srv");
             exchange.on_response(client_first.as_bytes());
             let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
             let last = client_final(HashAlgorithm::Sha1, "pencil", client_first, &server_first, b"");
             let ExchangeState::ScramChallenged(mut challenged) = exchange.into_state() else { panic!() };
-            challenged.is_known = is_known;
+            challenged.fake_reason = fake_reason;
             challenged.on_client_final(last.as_bytes()).is_ok()
         };
-        assert!(check(true));
-        assert!(!check(false));
+        assert!(check(None));
+        assert!(!check(Some(LoginRefusal::UnknownAccount)));
     }
 
     #[test]

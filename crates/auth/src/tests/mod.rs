@@ -56,7 +56,7 @@ pub(crate) fn run(mut exchange: SaslExchange, messages: &[&[u8]], found: Option<
 
 pub(crate) fn failure(step: SaslStep) -> SaslFailure {
     match step {
-        SaslStep::Failure(failure) => failure,
+        SaslStep::Failure(refusal) => refusal.condition(),
         other => panic!("{other:?}"),
     }
 }

@@ -39,7 +39,7 @@ proptest! {
         let proof = STANDARD.encode(proof);
         prop_assume!(proof != right);
         let step = exchange.on_response(format!("{without_proof},p={proof}").as_bytes());
-        prop_assert!(matches!(step, SaslStep::Failure(SaslFailure::NotAuthorized)));
+        prop_assert!(matches!(step, SaslStep::Failure(refusal) if refusal.condition() == SaslFailure::NotAuthorized));
     }
 
     #[test]
@@ -50,7 +50,7 @@ proptest! {
         // With fewer iterations than requested, the proof is still wrong.
         let quick = server_first.replace("i=10000", "i=1");
         let last = client_final(HashAlgorithm::Sha1, &password, CLIENT_FIRST, &quick, &[9; 32]);
-        prop_assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Failure(SaslFailure::NotAuthorized)));
+        prop_assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Failure(refusal) if refusal.condition() == SaslFailure::NotAuthorized));
     }
 }
 
@@ -65,7 +65,10 @@ fn disabled_account_is_revealed_only_with_correct_password() {
             challenge(exchange.on_credentials(Ok(CredentialLookup::Disabled(credential().clone()))));
         let last = client_final(HashAlgorithm::Sha1, password, CLIENT_FIRST, &server_first, &[9; 32]);
         let step = exchange.on_response(last.as_bytes());
-        assert!(matches!(step, SaslStep::Failure(failure) if failure == expected), "{password}: {step:?}");
+        assert!(
+            matches!(&step, SaslStep::Failure(refusal) if refusal.condition() == expected),
+            "{password}: {step:?}"
+        );
     }
 }
 

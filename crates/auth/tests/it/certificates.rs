@@ -7,8 +7,8 @@ use rcgen::{
 };
 use sha2::{Digest, Sha256, Sha384};
 use stentor_auth::{
-    CertificateError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, Mechanism,
-    MechanismOffer, SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret,
+    CertificateError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, LoginRefusal,
+    Mechanism, MechanismOffer, SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret,
     StreamSecurity, tls_server_end_point,
 };
 
@@ -46,7 +46,7 @@ fn log_in(names: Vec<SanType>, authzid: &str) -> Result<String, SaslFailure> {
                 step => panic!("{step:?}"),
             }
         }
-        SaslStep::Failure(failure) => Err(failure),
+        SaslStep::Failure(refusal) => Err(refusal.condition()),
         step => panic!("{step:?}"),
     }
 }
@@ -121,7 +121,7 @@ fn missing_account_is_refused() {
     assert!(matches!(exchange.on_response(b""), SaslStep::NeedCredentials { .. }));
     assert!(matches!(
         exchange.on_credentials(Ok(CredentialLookup::not_found())),
-        SaslStep::Failure(SaslFailure::NotAuthorized)
+        SaslStep::Failure(LoginRefusal::UnknownAccount)
     ));
 }
 

@@ -72,7 +72,7 @@ fn log_in_to(
             }
             SaslStep::Verify(check) => exchange.on_password_verdict(check.run()),
             SaslStep::CheckWithProvider(_) => panic!("the offer has no provider"),
-            SaslStep::Failure(failure) => return Err(failure),
+            SaslStep::Failure(refusal) => return Err(refusal.condition()),
             SaslStep::Success { identity, data } => {
                 // The client checks the server's signature.
                 client.success(&data.unwrap_or_default()).unwrap();

@@ -6,7 +6,7 @@ use crate::addresses::LoginDecision;
 use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::time::{Duration, Instant};
-use stentor_auth::SaslFailure;
+use stentor_auth::LoginRefusal;
 use stentor_engine::{AttachRequest, EntityKey, StreamId};
 use stentor_runtime::{RuntimeCounter, SessionEndReason};
 use stentor_stream::{
@@ -139,16 +139,8 @@ impl Session {
                     self.watch_certificate_login(actor);
                 }
             }
-            ClientStreamAction::AuthenticationFailed { account, failure } => {
-                stentor_runtime::increment(RuntimeCounter::NotAuthenticated, 1);
-                if let Some(unauthenticated) = &mut self.unauthenticated {
-                    unauthenticated.end_attempt();
-                    if failure == SaslFailure::NotAuthorized {
-                        unauthenticated.record_failure(account.as_ref(), Instant::now());
-                    }
-                }
-                let account = account.map(|account| account.to_string()).unwrap_or_default();
-                tracing::info!(%account, %failure, address = %self.address, "authentication failed");
+            ClientStreamAction::AuthenticationFailed { account, refusal } => {
+                self.on_login_refused(account, &refusal)
             }
             ClientStreamAction::Register { host, request } => self.register(&host, *request, actor),
             ClientStreamAction::Closed => self.on_peer_closed(),
@@ -157,6 +149,25 @@ impl Session {
                 let text = error.text.as_deref();
                 tracing::debug!(condition, text, address = %self.address, "a stream ended with an error");
             }
+        }
+    }
+
+    fn on_login_refused(&mut self, account: Option<stentor_xmpp::BareJid>, refusal: &LoginRefusal) {
+        stentor_runtime::increment(RuntimeCounter::NotAuthenticated, 1);
+        if let Some(unauthenticated) = &mut self.unauthenticated {
+            unauthenticated.end_attempt();
+            if refusal.is_guess() {
+                unauthenticated.record_failure(account.as_ref(), Instant::now());
+            }
+        }
+        let account = account.map(|account| account.to_string()).unwrap_or_default();
+        let failure = refusal.condition();
+        let reason = refusal.name();
+        // Operators ban addresses by the second message.
+        if refusal.is_about_mechanism() {
+            tracing::info!(%account, %failure, reason, address = %self.address, "refused a SASL mechanism");
+        } else {
+            tracing::info!(%account, %failure, reason, address = %self.address, "authentication failed");
         }
     }
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
 
 use crate::SecurityCase;
-use stentor_testkit::checked::{CheckedServer, PASSWORD, address};
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for};
 use stentor_testkit::client::{SASL, TestClient, TestTlsConfig};
 use stentor_testkit::scram::{self, ClientChannelBinding};
 
@@ -326,4 +326,72 @@ fn brute_force(server: &CheckedServer) {
 /// Checks that the refusal is not a SASL failure, which makes apps ask for another password or disable the account.
 fn assert_postponed(response: &str) {
     assert!(response.contains("<policy-violation") && !response.contains("<failure"), "{response}");
+}
+
+/// The account and the reason in each log event with this message.
+fn logged_refusals(server: &CheckedServer, message: &str) -> Vec<String> {
+    let mut refusals = Vec::new();
+    for line in server.log() {
+        let event: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
+        let field = |name: &str| event[name].as_str().unwrap_or_default().to_owned();
+        if field("message") == message {
+            refusals.push(format!("{} {}", field("account"), field("reason")));
+        }
+    }
+    refusals
+}
+
+/// slixmpp 1.8 tries each SCRAM mechanism with a channel binding that cannot work, and PLAIN last.
+#[test]
+fn refused_mechanisms_do_not_count_as_wrong_passwords() {
+    const LOGINS: usize = 10;
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("alerts@example.org");
+    let unique = ClientChannelBinding::To("tls-unique", vec![1; 12]);
+    for n in 0..LOGINS {
+        let (mut client, _) = TestClient::starttls(&server, address("old slixmpp"), "example.org");
+        for (suffix, binding) in [("-PLUS", &unique), ("", &ClientChannelBinding::Unused)] {
+            for hash in ["SHA-512", "SHA-256", "SHA-1"] {
+                let mechanism = format!("SCRAM-{hash}{suffix}");
+                let failure = scram::begin(&mut client, &mechanism, "alerts", binding).unwrap_err();
+                assert!(failure.contains("<not-authorized"), "{mechanism}: {failure}");
+            }
+        }
+        // An address with many failures may still log in to the accounts that it has used. So each login has a new one.
+        let name = format!("user{n}");
+        server.ensure_account(&format!("{name}@example.org"));
+        plain(&mut client, "", &name, PASSWORD).unwrap();
+    }
+    let refusals = || logged_refusals(&server, "refused a SASL mechanism");
+    wait_for("the log", || refusals().len() == 6 * LOGINS);
+    assert_eq!(refusals()[0], "alerts@example.org unsupported-channel-binding");
+    assert_eq!(refusals()[5], "alerts@example.org channel-binding-downgrade");
+    assert_eq!(logged_refusals(&server, "authentication failed"), [""; 0]);
+}
+
+#[test]
+fn log_names_the_reason_of_a_failed_login() {
+    let server = CheckedServer::start(&[]);
+    server.ensure_account("juliet@example.org");
+    let none = ClientChannelBinding::None;
+    let intercepted = ClientChannelBinding::To("tls-exporter", vec![1; 32]);
+    let cases = [
+        ("SCRAM-SHA-256", "juliet", "wrong", &none, "juliet@example.org wrong-password"),
+        ("SCRAM-SHA-256", "nobody", PASSWORD, &none, "nobody@example.org unknown-account"),
+        ("SCRAM-SHA-256-PLUS", "juliet", PASSWORD, &intercepted, "juliet@example.org wrong-channel-binding"),
+        ("PLAIN", "juliet", "wrong", &none, "juliet@example.org wrong-password"),
+        ("PLAIN", "nobody", PASSWORD, &none, "nobody@example.org unknown-account"),
+        ("PLAIN", "juliet@example.org", PASSWORD, &none, " invalid-username"),
+    ];
+    for (n, (mechanism, name, password, binding, expected)) in cases.into_iter().enumerate() {
+        let (mut client, _) = TestClient::starttls(&server, address(&format!("reason {n}")), "example.org");
+        let failure = match mechanism {
+            "PLAIN" => plain(&mut client, "", name, password).unwrap_err(),
+            _ => client.authenticate(mechanism, name, password, binding).unwrap_err(),
+        };
+        assert!(failure.contains("<not-authorized/></failure>"), "{expected}: {failure}");
+        let refusals = || logged_refusals(&server, "authentication failed");
+        wait_for("the log", || refusals().len() > n);
+        assert_eq!(refusals()[n], expected);
+    }
 }

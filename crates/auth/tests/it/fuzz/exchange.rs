@@ -4,9 +4,9 @@
 use std::sync::LazyLock;
 
 use stentor_auth::{
-    ChannelBindings, ClientIdentities, Credential, Iterations, MechanismFamily, MechanismOffer, Salts,
-    SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret, StreamSecurity, limits,
-    payload, tls_server_end_point,
+    ChannelBindings, ClientIdentities, Credential, Iterations, LoginRefusal, MechanismFamily, MechanismOffer,
+    Salts, SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret, StreamSecurity,
+    limits, payload, tls_server_end_point,
 };
 
 const MECHANISMS: [&str; 8] = [
@@ -99,7 +99,13 @@ pub(crate) fn exchange(data: &[u8]) -> usize {
             SaslStep::Verify(_) | SaslStep::CheckWithProvider(_) => return understood + 1,
             SaslStep::Failure(_) => {
                 let again = exchange.on_response(message);
-                assert!(matches!(again, SaslStep::Failure(SaslFailure::MalformedRequest)), "{again:?}");
+                assert!(
+                    matches!(
+                        again,
+                        SaslStep::Failure(LoginRefusal::Condition(SaslFailure::MalformedRequest))
+                    ),
+                    "{again:?}"
+                );
                 return understood;
             }
             SaslStep::NeedCredentials { .. } | SaslStep::Success { .. } => panic!("{step:?}"),

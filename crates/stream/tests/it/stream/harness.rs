@@ -217,9 +217,9 @@ impl StreamHarness {
                 let token = login.token.map(|(_, mechanism)| mechanism.name());
                 format!("Client {} used={:?} token={token:?}", login.id, login.used)
             }
-            ClientStreamAction::AuthenticationFailed { account, failure } => {
+            ClientStreamAction::AuthenticationFailed { account, refusal } => {
                 let account = account.map_or("-".to_owned(), |account| account.to_string());
-                format!("AuthenticationFailed {account} {}", failure.name())
+                format!("AuthenticationFailed {account} {}", refusal.condition().name())
             }
             ClientStreamAction::Register { host, request } => {
                 let description = format!("Register {host} {}", text(&request.to_bytes()));

@@ -132,7 +132,7 @@ const FILES: [(&str, &str, usize); 10] = [
     ("session", include_str!("transcripts/session.txt"), 1),
     ("headers", include_str!("transcripts/headers.txt"), 16),
     ("tls", include_str!("transcripts/tls.txt"), 8),
-    ("sasl", include_str!("transcripts/sasl.txt"), 27),
+    ("sasl", include_str!("transcripts/sasl.txt"), 28),
     ("bind", include_str!("transcripts/bind.txt"), 11),
     ("bound", include_str!("transcripts/bound.txt"), 14),
     ("management", include_str!("transcripts/management.txt"), 15),
