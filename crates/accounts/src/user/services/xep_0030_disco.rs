@@ -41,7 +41,11 @@ impl User {
             Some(ns::COMMANDS) if self.has_role(request.now) => {
                 commands::list_commands(self, request, effects)
             }
-            Some(ns::COMMANDS) => items(request),
+            Some(ns::COMMANDS) => {
+                require_get(request)?;
+                let query = ElementBuilder::new("query", ns::DISCO_ITEMS).attr("node", ns::COMMANDS);
+                Ok(HandlerResponse::Payload(query.build()))
+            }
             _ => no_items(self, request, effects),
         }
     }

@@ -98,6 +98,15 @@ fn commands_are_found_and_run_as_specified() {
 }
 
 #[test]
+fn account_without_a_role_has_an_empty_list_at_its_own_address() {
+    let menu = format!("<query xmlns='http://jabber.org/protocol/disco#items' node='{COMMANDS}'/>");
+    let mut scenario = Scenario::online(&[ROMEO]);
+    scenario.sends(ROMEO, &format!("<iq type='get' to='romeo@a.example' id='1'>{menu}</iq>"));
+    let got = scenario.take(ROMEO).concat();
+    assert!(got.contains("type='result'") && got.contains(&menu), "{got}");
+}
+
+#[test]
 fn person_removes_a_device() {
     let mut scenario = Scenario::online(&[ROMEO, OTHER]);
     logs_in(&mut scenario, "phone", "balcony");

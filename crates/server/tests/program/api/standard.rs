@@ -56,7 +56,7 @@ fn commands_respond_at_the_domain_and_at_own_address() {
     let menu =
         "<query xmlns='http://jabber.org/protocol/disco#items' node='http://jabber.org/protocol/commands'/>";
     assert!(send_iq(&mut romeo, ROMEO, "get", menu).contains("admin#add-user"));
-    assert!(send_iq(&mut juliet, JULIET, "get", menu).contains("<item-not-found"));
+    assert!(send_iq(&mut juliet, JULIET, "get", menu).contains(menu));
     for to in [JULIET, ROMEO] {
         assert!(run(&mut juliet, to, "get-online-users-num", "", &[]).contains("<error "), "{to}");
     }
