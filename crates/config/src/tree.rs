@@ -307,31 +307,41 @@ fn insert_below(
     }
 }
 
-/// Where each line of a text begins.
-struct LineIndex<'a> {
-    text: &'a str,
+/// Finds the line and the column of a byte offset, without reading the text again.
+struct LineIndex {
+    /// The length of the text in bytes.
+    length: usize,
+    /// The offset at which each line begins.
     starts: Vec<usize>,
+    /// The offsets of the bytes that begin no character.
+    continuations: Vec<usize>,
 }
 
-impl<'a> LineIndex<'a> {
-    fn new(text: &'a str) -> Self {
+impl LineIndex {
+    fn new(text: &str) -> Self {
         let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
-        Self { text, starts }
+        let continuations = (0..text.len()).filter(|offset| !text.is_char_boundary(*offset)).collect();
+        Self { length: text.len(), starts, continuations }
     }
 
     fn location(&self, span: &Range<usize>) -> SourceLocation {
         let line = self.starts.partition_point(|start| *start <= span.start);
-        let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(0);
-        let before = self.text.get(start..span.start).unwrap_or_default();
-        SourceLocation::File { line, column: before.chars().count() + 1 }
+        SourceLocation::File { line, column: self.column(line, span.start) }
     }
 
     /// The location in this text that is nearest to `location`, which is on the same line of another text.
     fn nearest(&self, location: SourceLocation) -> SourceLocation {
         let SourceLocation::File { line, column } = location else { return location };
-        let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(self.text.len());
-        let text = self.text.get(start..).and_then(|rest| rest.split('\n').next()).unwrap_or_default();
-        SourceLocation::File { line, column: column.min(text.chars().count() + 1) }
+        let end = self.starts.get(line).map_or(self.length, |next| next.saturating_sub(1));
+        SourceLocation::File { line, column: column.min(self.column(line, end)) }
+    }
+
+    /// The column of an offset on this line. Lines and columns count from 1, and columns count characters.
+    fn column(&self, line: usize, offset: usize) -> usize {
+        let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(self.length);
+        let characters_before =
+            |offset: usize| offset - self.continuations.partition_point(|other| *other < offset);
+        characters_before(offset).saturating_sub(characters_before(start)) + 1
     }
 }
 
@@ -383,6 +393,17 @@ mod tests {
                 "4:16: limits.idle_seconds: is 1; ",
             ],
         );
+    }
+
+    /// If each word's column were counted from the start of the line, this would take many minutes.
+    #[test]
+    fn column_is_found_at_the_end_of_a_very_long_line() {
+        const WORDS: usize = 200_000;
+        let word = format!("'{}', ", "é".repeat(20));
+        let table = super::parse(&format!("# é\nlist = [{}1]\n", word.repeat(WORDS)), &mut Vec::new());
+        let column = "list = [".len() + WORDS * word.chars().count() + 1;
+        let last = table.get("list").and_then(|list| list.item(WORDS)).unwrap();
+        assert_eq!(last.location, super::SourceLocation::File { line: 2, column });
     }
 
     #[test]
