@@ -1,11 +1,20 @@
 //! Folds text for searching, so that a word is found without the capitals and marks that people leave out.
 
+use std::sync::LazyLock;
+
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use icu_properties::CodePointMapData;
 use icu_properties::props::{GeneralCategory, Script};
 
 /// Only stretches an Arabic word.
 const TATWEEL: char = '\u{640}';
+/// The Arabic ligatures that stand for 18 and for 8 characters. The limits of a search count stored bytes, so folding
+/// each occurrence anew would let a message cost ten times as much as its size suggests.
+const LONG_LIGATURES: [char; 2] = ['\u{fdfa}', '\u{fdfb}'];
+
+/// The folded form of each of [`LONG_LIGATURES`].
+static FOLDED_LIGATURES: LazyLock<[String; 2]> =
+    LazyLock::new(|| LONG_LIGATURES.map(|ligature| fold_characters(&ligature.to_string(), false)));
 
 /// Folds a text for comparison with another folded text.
 ///
@@ -15,8 +24,23 @@ pub fn fold_for_search(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();
     }
+    let mut parts = text.split(LONG_LIGATURES);
+    let mut folded = fold_characters(parts.next().unwrap_or_default(), false);
+    for (ligature, part) in text.matches(LONG_LIGATURES).zip(parts) {
+        let [first, second] = &*FOLDED_LIGATURES;
+        folded.push_str(if ligature.starts_with(LONG_LIGATURES[0]) { first } else { second });
+        folded.push_str(&fold_characters(part, true));
+    }
+    folded
+}
+
+/// Folds a part of a text. `follows_arabic`: an Arabic letter precedes the part, so marks at its start are optional.
+fn fold_characters(text: &str, follows_arabic: bool) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
     let mut folded = String::with_capacity(text.len());
-    for letter in stentor_xmpp::folded(&without_optional_marks(text)).chars() {
+    for letter in stentor_xmpp::folded(&without_optional_marks(text, follows_arabic)).chars() {
         match plain_form(letter) {
             Some(plain) => folded.push_str(plain),
             None => folded.push(letter),
@@ -25,11 +49,11 @@ pub fn fold_for_search(text: &str) -> String {
     folded
 }
 
-fn without_optional_marks(text: &str) -> String {
+fn without_optional_marks(text: &str, follows_arabic: bool) -> String {
     let categories = CodePointMapData::<GeneralCategory>::new();
     let scripts = CodePointMapData::<Script>::new();
     let mut plain = String::with_capacity(text.len());
-    let mut are_marks_optional = false;
+    let mut are_marks_optional = follows_arabic;
     for character in DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(text.chars()) {
         let is_mark = categories.get(character) == GeneralCategory::NonspacingMark;
         if character == TATWEEL || is_mark && are_marks_optional {
@@ -87,6 +111,27 @@ mod tests {
             ("कुल", "कल", false),
         ] {
             assert_eq!(fold_for_search(one) == fold_for_search(other), is_same, "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn only_the_long_ligatures_expand_to_more_than_seven_characters() {
+        let normalizer = DecomposingNormalizerBorrowed::new_nfkd();
+        let is_long = |character: &char| normalizer.normalize_iter([*character].into_iter()).count() > 7;
+        assert_eq!(('\0'..='\u{2ffff}').filter(is_long).collect::<Vec<_>>(), LONG_LIGATURES);
+    }
+
+    #[test]
+    fn long_ligature_is_folded_like_its_letters_in_any_context() {
+        let contexts =
+            ["", "A", "É", "и", "\u{306}", "\u{653}\u{64e}", "\u{640}\u{301}", "\u{1161}", "\u{fdfb}"];
+        for ligature in LONG_LIGATURES {
+            for before in contexts {
+                for after in contexts {
+                    let text = format!("{before}{ligature}{after}");
+                    assert_eq!(fold_for_search(&text), fold_characters(&text, false), "{text:?}");
+                }
+            }
         }
     }
 }
