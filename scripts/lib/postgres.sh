@@ -5,7 +5,8 @@
 #                             and ends it, with all that is in DIR, once standard input closes: so also when who holds
 #                             the other end of it is killed
 #   postgres.sh follow DIR OF the same for a stand-by, which follows the server in OF
-#   postgres.sh pool DIR OF   the same for PgBouncer, in session mode, before the server in OF; it takes Debian's package
+#   postgres.sh pool DIR OF   the same for PgBouncer, before the server in OF; it takes Debian's package. POOL_MODE is its
+#                             pool_mode, by default session
 #   postgres.sh part DIR OF   cuts a stand-by off from the server in OF, once it has all that is there by now
 #   postgres.sh promote DIR   makes a stand-by a server of its own
 #   postgres.sh restart DIR   ends it as a crash would, and starts it again on the same port
@@ -162,7 +163,7 @@ pool() {
 		pidfile = $dir/pid
 		listen_port = 6432
 		auth_type = any
-		pool_mode = session
+		pool_mode = ${POOL_MODE:-session}
 	END
     chmod 600 "$dir/pgbouncer.ini"
     [ "$(id -u)" != 0 ] || chown -R postgres "$dir"
@@ -172,7 +173,7 @@ pool() {
         [ -n "$(jobs -r)" ] || give_up "PgBouncer does not start: $(tail -n 5 "$dir/log")"
         sleep 0.1
     done
-    printf 'postgresql://stentor@/postgres?host=%s&port=6432\n' "$dir"
+    printf 'postgresql://stentor@%s:6432/postgres\n' "${dir//\//%2F}"
     trap '' INT TERM HUP
     cat >/dev/null
 }

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliOutput};
 use stentor_config::{Config, ListenerInfo, StoreEngine, settings_digest};
-use stentor_store::postgres::{ConnectionBudget, DurabilitySettings};
+use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, pooler_problem};
 
 use super::source::ConfigSource;
 use crate::wiring;
@@ -101,6 +101,9 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     );
     if !budget.is_sufficient() {
         return Err(CliError::new(ControlErrorKind::Refused, budget.to_string()));
+    }
+    if let Some(problem) = pooler_problem(&database).map_err(|error| unavailable(error.to_string()))? {
+        return Err(CliError::new(ControlErrorKind::Refused, problem));
     }
     let ConnectionBudget { per_server, servers, allowed, .. } = budget;
     let data = serde_json::json!({ "servers": servers, "each": per_server, "needed": budget.needed(), "allowed": allowed });

@@ -48,6 +48,9 @@ impl From<&Error> for DatabaseError {
     }
 }
 
+/// What an operator must change if connections do not keep their sessions.
+pub(super) const SESSION_POOLING_ADVICE: &str = "a connection pooler in front of the database must use session pooling (in PgBouncer, pool_mode = session)";
+
 fn from_sql_state(code: &SqlState, reason: String) -> DatabaseError {
     match code.code().get(..2) {
         // The server is a stand-by, or is starting.
@@ -59,10 +62,9 @@ fn from_sql_state(code: &SqlState, reason: String) -> DatabaseError {
         // A serialization failure, a deadlock, a lock, or a lack of memory or disk space.
         Some("40" | "53" | "55" | "58") => DatabaseError::Transient(reason),
         // The session lacks a prepared statement, or the setting that each batch reads.
-        _ if ["26000", "42704", "22P02"].contains(&code.code()) => DatabaseError::Permanent(format!(
-            "{reason}: a connection pooler in front of the database must use session pooling (in PgBouncer, \
-             pool_mode = session)"
-        )),
+        _ if ["26000", "42704", "22P02"].contains(&code.code()) => {
+            DatabaseError::Permanent(format!("{reason}: {SESSION_POOLING_ADVICE}"))
+        }
         _ => DatabaseError::Permanent(reason),
     }
 }

@@ -29,6 +29,7 @@ mod level;
 mod migrate;
 mod names;
 mod owner_index;
+mod pooler;
 mod primary;
 mod queries;
 mod reader;
@@ -44,6 +45,7 @@ pub use config::{PostgresConfig, PostgresOpenError};
 pub use connections::ConnectionBudget;
 pub use durability::DurabilitySettings;
 pub use external::{ExternalDatabase, TextRows};
+pub use pooler::pooler_problem;
 
 use crate::backend::{StoreBackend, StoreError};
 use crate::export_format::StoreSecret;
