@@ -26,6 +26,12 @@ fn invited_guest_arrives_in_a_private_chat() {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn page_shows_announcements_and_names() {
+    in_browser("school.mjs");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn administrator_invites_resets_and_bans() {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
@@ -140,7 +146,9 @@ fn run_script(folder: &Path, name: &str, path: &str, chat: &Path) {
         format!("{name}@{DOMAIN}")
     });
     server.run_command(&["user", "befriend", &alice, &bob]).expect("they know each other");
-    server.add_user("push", PASSWORD).expect("a new account");
+    for name in ["carol", "push"] {
+        server.add_user(name, PASSWORD).expect("a new account");
+    }
     let mut node = child_command("node");
     node.env("NODE_EXTRA_CA_CERTS", server.ca_file());
     node.arg(folder.join(name)).args([&format!("https://{address}{path}"), DOMAIN, PASSWORD]);

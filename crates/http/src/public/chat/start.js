@@ -2,8 +2,9 @@
 import "./converse.min.js";
 
 const { converse } = window;
-const { sizzle, stx, u } = converse.env;
+const { Strophe, sizzle, stx, u } = converse.env;
 const CHANNEL_SEARCH = "urn:xmpp:channel-search:0:search";
+const NICKNAME = "http://jabber.org/protocol/nick";
 // Members may see each other's addresses, because end-to-end encryption needs them.
 const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
 
@@ -66,9 +67,70 @@ function searchOwnRooms(api) {
   });
 }
 
+// Converse creates a feed for each message from the server, but shows only the first feed of that sender.
+function reuseAnnouncementFeeds(api, { exports }) {
+  const { create } = api.chatboxes;
+  // Messages that arrive together must not each create the feed.
+  let previous = Promise.resolve();
+  api.chatboxes.create = (jid, attributes, Model) => {
+    if (Model !== exports.HeadlinesFeed) return create(jid, attributes, Model);
+    const feed = previous.then(async () => {
+      const existing = await api.chatboxes.get(Strophe.getBareJidFromJid(jid));
+      return existing instanceof Model ? existing : create(jid, attributes, Model);
+    });
+    previous = feed.catch(() => {});
+    return feed;
+  };
+}
+
+// Converse takes names from vCards, and keeps each vCard for ever.
+function refreshNames(api, { state }) {
+  // A stored vCard is read again when its owner is first shown on this page.
+  const stored = new Set();
+  api.listen.on("VCardsInitialized", () => state.vcards.forEach((vcard) => stored.add(vcard.get("jid"))));
+  api.listen.on("visibilityChanged", async ({ el }) => {
+    const jid = (await el.model?.getVCard?.())?.get("jid");
+    if (stored.delete(jid)) await api.vcard.update(jid);
+  });
+
+  // The server reports the new name of a contact at once (XEP-0172).
+  async function onNickname(message) {
+    const nickname = sizzle(`items[node="${NICKNAME}"] nick`, message).pop()?.textContent;
+    if (nickname === undefined) return;
+    await api.waitUntil("VCardsInitialized");
+    const jid = message.getAttribute("from");
+    const vcard = state.vcards.get(jid);
+    // A vCard that nobody has looked at yet is read when it is shown.
+    if (!vcard || (vcard.lazy_load && !vcard.get("vcard_updated"))) return;
+    if (nickname !== (vcard.get("nickname") ?? "")) await api.vcard.update(jid);
+  }
+  api.listen.on("addClientFeatures", () => api.disco.own.features.add(`${NICKNAME}+notify`));
+  for (const event of ["connected", "reconnected"]) {
+    api.listen.on(event, () => api.connection.get().addHandler((message) => {
+      onNickname(message);
+      return true;
+    }, `${Strophe.NS.PUBSUB}#event`, "message"));
+  }
+}
+
+// A person's name replaces a label that only repeats the username: the default nickname in a room, or the name that the server gave
+// a contact. A label that somebody chose stays, and so does the nickname in a room that hides addresses.
+function preferNames(_api, { exports }) {
+  for (const [{ prototype }, attribute] of [[exports.MUCOccupant, "nick"], [exports.RosterContact, "nickname"]]) {
+    const { getDisplayName } = prototype;
+    prototype.getDisplayName = function (options) {
+      const jid = this.get("jid"), label = this.get(attribute);
+      const isDefault = jid && (!label || label === Strophe.getNodeFromJid(jid));
+      const name = this.vcard?.get("nickname") || this.vcard?.get("fullname");
+      return isDefault && name ? name : getDisplayName.call(this, options);
+    };
+  }
+}
+
 converse.plugins.add("stentor", {
   initialize() {
-    for (const adapt of [showDomain, makeRoomsPrivate, searchOwnRooms]) adapt(this._converse.api);
+    const adaptations = [showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, refreshNames, preferNames];
+    for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },
 });
 
