@@ -13,9 +13,10 @@ services:
       # For the console and the API on this machine, remove the # from these two lines, and from the last port.
       #STENTOR__ADMIN__LISTEN: '["0.0.0.0:5281"]'
       #STENTOR__ADMIN__PUBLIC_URL: https://127.0.0.1:5281
-      # For calls, remove the # from this line, and add `--profile calls` before `up`. Behind NAT, also from the next.
+      # For calls, remove the # from this line, and add `--profile calls` before `up`. Behind NAT, also from the next two.
       #STENTOR_COTURN_CONFIG: /srv/coturn/turnserver.conf
       #STENTOR_PUBLIC_IP: 192.0.2.10
+      #STENTOR_PRIVATE_IP: 10.0.0.5
     ports:
       # Clients, other servers, and files and browsers.
       - "5222:5222"

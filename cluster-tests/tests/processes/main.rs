@@ -4,6 +4,7 @@ mod acme;
 mod admin_tasks;
 mod api;
 mod browser;
+mod calls;
 mod chaos;
 mod cluster_script;
 mod commands;

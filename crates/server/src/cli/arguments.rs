@@ -208,6 +208,9 @@ pub struct SetupArguments {
     /// The public IP address of this machine, if it is behind NAT. Clients send the media of relayed calls there
     #[arg(long, value_name = "ADDRESS", requires = "calls")]
     pub public_ip: Option<std::net::IpAddr>,
+    /// The address to which NAT forwards the public one [default: the address of the default route's interface]
+    #[arg(long, value_name = "ADDRESS", requires = "public_ip")]
+    pub private_ip: Option<std::net::IpAddr>,
     /// The configuration file of coturn
     #[arg(long, value_name = "FILE", requires = "calls", default_value = super::setup::INSTALLED_COTURN_CONFIG)]
     pub coturn_config: PathBuf,
@@ -218,7 +221,7 @@ pub struct SetupArguments {
 pub enum CheckCommand {
     /// Connect to the database, and check that it allows the connections that all cluster members need
     Database,
-    /// Allocate a relay at each TURN server with fresh credentials, and query each STUN server
+    /// Send a packet between two relays of each TURN server, and query each STUN server
     Calls,
 }
 

@@ -7,6 +7,7 @@ mod cluster;
 mod files;
 mod init;
 mod manual;
+mod own_address;
 mod progress;
 mod proxy;
 mod restore;

@@ -46,6 +46,7 @@ pub(super) fn run(
     let mut calls_steps = Vec::new();
     if arguments.calls {
         if has_systemd && arguments.coturn_config == Path::new(INSTALLED_COTURN_CONFIG) {
+            enable_service("coturn")?;
             restart_service("coturn", "")?;
         } else {
             calls_steps.push("Start coturn with its new configuration, or restart it.".to_owned());
@@ -134,6 +135,16 @@ fn ensure_challenge_ports_permitted(config: &Config) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// Lets a systemd service start at boot. The removal of our package may have disabled coturn's.
+fn enable_service(name: &str) -> Result<(), CliError> {
+    let output = Command::new("systemctl").args(["enable", name]).output()?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let reason = String::from_utf8_lossy(&output.stderr);
+    Err(to_failure(format!("the service {name} could not be enabled: {}", reason.trim())))
 }
 
 /// Restarts a systemd service. `hint` is appended to the error.
@@ -323,6 +334,7 @@ mod tests {
                 directory: None,
                 calls: false,
                 public_ip: None,
+                private_ip: None,
                 coturn_config: INSTALLED_COTURN_CONFIG.into(),
             },
         )

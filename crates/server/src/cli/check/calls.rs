@@ -1,7 +1,7 @@
 //! `stentor check calls`: uses each server of `[calls]` as a client would, and explains why one does not work.
 
 use std::io::ErrorKind;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
 use serde::Serialize;
 use stentor_admin::ControlErrorKind;
@@ -9,7 +9,8 @@ use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_entity_core::IceServer;
 use turn_types::stun::attribute::ErrorCode;
 
-use super::turn_client::{TurnClient, TurnError};
+use super::turn_client::{RelayAllocation, TurnClient, TurnError};
+use crate::cli::own_address::own_ipv4;
 use crate::cli::source::ConfigSource;
 use crate::limits::CHECK_CREDENTIAL_TTL;
 use crate::wiring;
@@ -55,18 +56,43 @@ pub(in crate::cli) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(
     Ok(())
 }
 
-/// Checks every address of the server. One address that works is enough, because this machine may lack IPv6.
+/// Checks the server at the addresses of its host name.
 fn check_server(
     server: &IceServer,
     credentials: Option<&(String, String)>,
     output: &CliOutput,
 ) -> Result<String, String> {
-    let addresses = (&*server.host, server.port)
+    let addresses: Vec<_> = (&*server.host, server.port)
         .to_socket_addrs()
-        .map_err(|error| format!("the host name does not resolve ({error}). Add its A and AAAA records"))?;
+        .map_err(|error| format!("the host name does not resolve ({error}). Add its A and AAAA records"))?
+        .collect();
+    let result = check_addresses(server, &addresses, credentials, output);
+    // Debian maps the machine's own name to a loopback address, which no client uses, and where coturn does not relay.
+    let is_own_name =
+        server.host.parse::<IpAddr>().is_err() && addresses.iter().all(|address| address.ip().is_loopback());
+    if result.is_ok() || !is_own_name {
+        return result;
+    }
+    let Some(own) = own_ipv4() else { return result };
+    let warning = format!(
+        "{} is a loopback address on this machine, probably because of /etc/hosts, so {own} was checked instead. \
+         Clients need a DNS record with the public address",
+        server.host
+    );
+    output.print_warning(&warning, None);
+    check_addresses(server, &[SocketAddr::new(own, server.port)], credentials, output)
+}
+
+/// Checks every address. One address that works is enough, because this machine may lack IPv6.
+fn check_addresses(
+    server: &IceServer,
+    addresses: &[SocketAddr],
+    credentials: Option<&(String, String)>,
+    output: &CliOutput,
+) -> Result<String, String> {
     let mut successes = Vec::new();
     let mut failures = Vec::new();
-    for address in addresses {
+    for &address in addresses {
         match check_address(server, address, credentials, output) {
             Ok(result) => successes.push(result),
             Err(failure) => failures.push(format!("{address}: {failure}")),
@@ -88,29 +114,33 @@ fn check_address(
     output: &CliOutput,
 ) -> Result<String, String> {
     let explain_error = |error: TurnError| explain(&error, server, credentials.is_some());
-    let client = match (server.kind.ends_with('s'), &*server.transport) {
-        (true, "udp") => {
-            return Err(
-                "DTLS cannot be checked, and browsers do not support it. Use transport=tcp".to_owned()
-            );
-        }
-        (true, _) => TurnClient::tls(address, &server.host),
-        (false, "udp") => TurnClient::udp(address),
-        (false, _) => TurnClient::tcp(address),
+    let is_secure = server.kind.ends_with('s');
+    let is_udp = &*server.transport == "udp";
+    if is_secure && is_udp {
+        return Err("DTLS cannot be checked, and browsers do not support it. Use transport=tcp".to_owned());
+    }
+    let connect = || {
+        let client = match (is_secure, is_udp) {
+            (true, _) => TurnClient::tls(address, &server.host),
+            (false, true) => TurnClient::udp(address),
+            (false, false) => TurnClient::tcp(address),
+        };
+        client.map_err(|error| explain_error(error.into()))
     };
-    let mut client = client.map_err(|error| explain_error(error.into()))?;
     if !server.has_passwords() {
-        let mapped = client.bind().map_err(explain_error)?;
+        let mapped = connect()?.bind().map_err(explain_error)?;
         return Ok(format!("works, and sees this machine as {}", mapped.ip()));
     }
-    let relay = client.allocate(credentials).map_err(explain_error)?;
-    if credentials.is_some() && !relay.is_authenticated {
+    let mut relay = connect()?.allocate(credentials).map_err(explain_error)?;
+    if credentials.is_some() && !relay.is_authenticated() {
         return Err(
             "the server relays for anybody, without a password. Set use-auth-secret and static-auth-secret \
                     in coturn's configuration, and restart coturn"
                 .to_owned(),
         );
     }
+    let mut other = connect()?.allocate(credentials).map_err(explain_error)?;
+    check_between_relays(&mut relay, &mut other, explain_error)?;
     if !stentor_outbound::is_public(relay.address.ip()) {
         let warning = format!(
             "clients on the internet cannot reach the relay at {}. If the machine is behind NAT, pass --public-ip \
@@ -120,6 +150,27 @@ fn check_address(
         output.print_warning(&warning, None);
     }
     Ok(format!("works, and allocated a relay at {}", relay.address))
+}
+
+/// Checks the path of a call in which both sides need a relay.
+fn check_between_relays(
+    sender: &mut RelayAllocation,
+    receiver: &mut RelayAllocation,
+    explain_error: impl Fn(TurnError) -> String,
+) -> Result<(), String> {
+    let relay = receiver.address.ip();
+    match sender.send_probe(receiver) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(format!(
+            "a packet from one relay does not reach another at {relay}. Open the relays' UDP ports in the firewall. \
+             Behind NAT, pass --public-ip and --private-ip to `stentor setup --calls`"
+        )),
+        Err(TurnError::Refused { code: ErrorCode::FORBIDDEN, .. }) => Err(format!(
+            "the server forbids one relay to send to another at {relay}. Behind NAT, pass --public-ip to `stentor \
+             setup --calls`. Otherwise set allowed-peer-ip to the machine's own address in coturn's configuration"
+        )),
+        Err(error) => Err(explain_error(error)),
+    }
 }
 
 /// Says what the error means, and what to do.

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -12,6 +13,7 @@ use zeroize::Zeroizing;
 
 use super::{INSTALLED_COTURN_CONFIG, replace, set, to_failure};
 use crate::cli::arguments::SetupArguments;
+use crate::cli::own_address::{own_ipv4, own_ipv6};
 use crate::wiring;
 
 /// The ports of [`SETTINGS`], for the operator.
@@ -76,12 +78,30 @@ pub(super) fn write_coturn_config(config: &Config, arguments: &SetupArguments) -
     let calls = wiring::call_servers(config).map_err(|error| to_failure(error.to_string()))?;
     let secret = String::from_utf8_lossy(calls.secret.as_deref().unwrap_or_default());
     let mut options = vec![("realm", arguments.domain.clone()), ("static-auth-secret", secret.into_owned())];
-    options.extend(arguments.public_ip.map(|address| ("external-ip", address.to_string())));
+    if let Some(public) = arguments.public_ip {
+        let own_address = if public.is_ipv4() { own_ipv4 } else { own_ipv6 };
+        options.extend(nat_options(public, arguments.private_ip.or_else(own_address)));
+    }
     let path = &arguments.coturn_config;
     let text = Zeroizing::new(merge_options(&fs::read_to_string(path).unwrap_or_default(), &options));
     let old = fs::metadata(path).ok();
     let owner = (old.as_ref().map(|file| file.uid()), old.as_ref().map(|file| file.gid()));
     replace(path, text.as_bytes(), 0o640, owner)
+}
+
+/// coturn's options for a machine behind NAT.
+///
+/// coturn translates a peer with the public address back to a private one, which [`SETTINGS`] denies. The pair of
+/// addresses says which one that is, and allows it, so that two relays reach each other. The public address alone
+/// makes coturn announce it for every relay, even after the machine's address has changed.
+fn nat_options(public: IpAddr, private: Option<IpAddr>) -> Vec<(&'static str, String)> {
+    let mut options = vec![("external-ip", public.to_string())];
+    if let Some(private) = private
+        && private != public
+    {
+        options.push(("external-ip", format!("{public}/{private}")));
+    }
+    options
 }
 
 /// Returns a configuration with these options. If an earlier run wrote `old`, its other lines stay, because the operator may
@@ -107,6 +127,17 @@ mod tests {
         let first = merge_options("syslog\n", &[secret("old"), ("external-ip", "192.0.2.10".to_owned())]);
         let edited = first + "allowed-peer-ip=192.168.1.0-192.168.1.255\n";
         assert_eq!(merge_options(&edited, &[secret("new")]), edited.replace("secret=old", "secret=new"));
+    }
+
+    #[test]
+    fn new_public_address_replaces_both_lines_of_the_old_one() {
+        let options =
+            |public: &str, private: &str| nat_options(public.parse().unwrap(), private.parse().ok());
+        let first = merge_options("", &options("192.0.2.10", "10.0.0.5"));
+        assert!(first.contains("\nexternal-ip=192.0.2.10\nexternal-ip=192.0.2.10/10.0.0.5\n"), "{first}");
+        let second = merge_options(&first, &options("192.0.2.11", "192.0.2.11"));
+        let lines: Vec<_> = second.lines().filter(|line| line.starts_with("external-ip")).collect();
+        assert_eq!(lines, ["external-ip=192.0.2.11"]);
     }
 
     #[test]
