@@ -48,7 +48,11 @@ systemctl restart coturn
 ip link add name outside type veth peer name router
 ip address add 192.0.2.11/32 dev outside
 ip link set outside up
+cp /etc/turnserver.conf debian-turnserver.conf
+# As after a removal of the package.
+systemctl disable coturn
 follow calls.md "Set up calls"
+[ "$(systemctl is-enabled coturn)" = enabled ]
 follow calls.md Ports
 systemctl stop coturn
 ip link delete outside
@@ -195,9 +199,16 @@ python3 -c 'import urllib.request as web; assert b"start.js" in web.urlopen("htt
 systemd-analyze verify stentor.service
 systemd-analyze --no-pager security stentor.service | tail -n 1
 
-step "Remove, and purge"
+step "A removal stops the server, and leaves a configured coturn alone"
 apt-get remove --yes stentor >/dev/null
 ! systemctl is-active stentor
+[ "$(systemctl is-enabled coturn)" = enabled ]
+dpkg --install "$HERE"/first/*.deb
+
+step "Remove, and purge. With Debian's configuration, coturn does not start at the next boot"
+cp debian-turnserver.conf /etc/turnserver.conf
+apt-get remove --yes stentor >/dev/null
+[ "$(systemctl is-enabled coturn)" = disabled ]
 [ -e /etc/stentor/stentor.toml ] && [ -e /var/lib/stentor/store ]
 touch /var/backups/stentor/kept
 apt-get purge --yes stentor >/dev/null
