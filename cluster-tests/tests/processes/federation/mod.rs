@@ -2,6 +2,7 @@
 //! room. Each server is killed and started again. The tests run in an isolated network with its own DNS server and
 //! certificate authority.
 
+mod addresses;
 mod causes;
 mod components;
 mod irc;

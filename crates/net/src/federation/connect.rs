@@ -1,4 +1,4 @@
-//! Connects to a domain: tries its servers one after the other, until one accepts a stream.
+//! Connects to a domain: tries the addresses of its servers one after the other, until one accepts a stream.
 
 use super::FederationManager;
 use super::certificate::{ascii, domain_verifier};
@@ -8,7 +8,8 @@ use super::registry::TargetAttempt;
 use super::resolve::connect;
 use super::socket::PeerSocket;
 use super::targets::S2sTarget;
-use std::net::IpAddr;
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
 use stentor_stream::server::{
     DialbackVerdict, InitiatingAction, InitiatingStream, PeerRejection, PeerRule, PeerStreamProgress,
     StreamPurpose,
@@ -72,16 +73,25 @@ impl FederationManager {
             None => self.resolver.targets(to).await?,
         };
         let is_private_allowed = settings.private_addresses || configured.is_some();
-        for target in targets {
-            let stream = async {
-                let addresses = self.resolver.addresses(&target, is_private_allowed).await?;
-                let socket = connect(addresses).await;
-                let socket = socket.map_err(|error| S2sError::Connection(error.kind().to_string()))?;
-                let _ = socket.set_nodelay(true);
-                let negotiated = self.negotiate(PeerSocket::Clear(socket), &target, (from, to), purpose);
-                timeout(NEGOTIATION_TIMEOUT, negotiated).await.unwrap_or(Err(S2sError::Silent))
+        // Each server, with the addresses that its earlier turns have left. Those wait behind the other servers, so
+        // that one server that hangs at all its addresses does not use up the domain's time.
+        let mut turns: VecDeque<_> = targets.into_iter().map(|target| (target, Vec::new())).collect();
+        while let Some((target, mut untried)) = turns.pop_front() {
+            let is_first_turn = untried.is_empty();
+            let stream = match self.open_socket(&target, &mut untried, is_private_allowed).await {
+                Ok(socket) => {
+                    let negotiated = self.negotiate(socket, &target, (from, to), purpose);
+                    let stream = timeout(NEGOTIATION_TIMEOUT, negotiated).await;
+                    if !untried.is_empty() {
+                        turns.push_back((target.clone(), untried));
+                    }
+                    stream.unwrap_or(Err(S2sError::Silent))
+                }
+                Err(error) if is_first_turn => Err(error),
+                // The server's error is that of the address at which it has responded.
+                Err(_) => continue,
             };
-            match stream.await {
+            match stream {
                 Ok(stream) => {
                     attempts.push(TargetAttempt { target, failure: None });
                     return Ok(stream);
@@ -96,6 +106,22 @@ impl FederationManager {
             }
         }
         Err(domain_error)
+    }
+
+    /// Connects to one of the `untried` addresses of a server, and removes it. Looks them up if there are none.
+    async fn open_socket(
+        &self,
+        target: &S2sTarget,
+        untried: &mut Vec<SocketAddr>,
+        is_private_allowed: bool,
+    ) -> Result<PeerSocket, S2sError> {
+        if untried.is_empty() {
+            *untried = self.resolver.addresses(target, is_private_allowed).await?;
+        }
+        let socket = connect(untried).await;
+        let socket = socket.map_err(|error| S2sError::Connection(error.kind().to_string()))?;
+        let _ = socket.set_nodelay(true);
+        Ok(PeerSocket::Clear(socket))
     }
 
     async fn negotiate(

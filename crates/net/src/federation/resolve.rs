@@ -48,9 +48,6 @@ fn targets_from_srv(
     direct: Option<Vec<SrvRecord>>,
 ) -> (Vec<S2sTarget>, S2sError) {
     let error = if starttls.is_some() && direct.is_some() { S2sError::NoService } else { S2sError::Dns };
-    if starttls.is_none() && direct.is_none() {
-        return (Vec::new(), error);
-    }
     let has_starttls = starttls.as_ref().is_some_and(|services| !services.is_empty());
     let direct = direct.unwrap_or_default().into_iter();
     let direct =
@@ -61,6 +58,7 @@ fn targets_from_srv(
         services.filter(|srv_record| !srv_record.target.host.is_empty()).collect(),
         random_up_to,
     );
+    // RFC 6120 3.2.1: the domain's own address is also tried if DNS did not respond.
     if targets.is_empty() && !has_starttls {
         targets.push(S2sTarget { host: name.into(), port: PORT, is_direct: false });
     }
@@ -154,17 +152,18 @@ fn random_up_to(max: u32) -> u32 {
     (u64::from(u32::from_le_bytes(random)) % (u64::from(max) + 1)) as u32
 }
 
-/// Connects to the first address that responds. Each attempt has a head start before the next one.
-pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+/// Connects to the first address that responds. Each attempt has a head start before the next one. Removes that
+/// address from `untried`, and those that have failed.
+pub(super) async fn connect(untried: &mut Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut attempts = JoinSet::new();
-    let mut addresses = addresses.into_iter();
+    let mut addresses = untried.clone().into_iter();
     let mut last_error = io::Error::from(io::ErrorKind::NotFound);
     loop {
         match addresses.next() {
             Some(address) => {
                 attempts.spawn(async move {
                     let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-                    connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+                    (address, connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())))
                 });
             }
             None if attempts.is_empty() => return Err(last_error),
@@ -175,10 +174,12 @@ pub(super) async fn connect(addresses: Vec<SocketAddr>) -> io::Result<TcpStream>
         } else {
             CONNECT_TIMEOUT + Duration::from_secs(1)
         };
-        match timeout(wait, attempts.join_next()).await {
-            Ok(Some(Ok(Ok(socket)))) => return Ok(socket),
-            Ok(Some(Ok(Err(error)))) => last_error = error,
-            Ok(Some(Err(_)) | None) | Err(_) => {}
+        if let Ok(Some(Ok((address, connected)))) = timeout(wait, attempts.join_next()).await {
+            untried.retain(|other| *other != address);
+            match connected {
+                Ok(socket) => return Ok(socket),
+                Err(error) => last_error = error,
+            }
         }
     }
 }
@@ -205,7 +206,7 @@ mod tests {
             (none(), dot(), "example.org", S2sError::NoService),
             (None, dot(), "example.org", S2sError::Dns),
             (dot(), None, "", S2sError::Dns),
-            (None, None, "", S2sError::Dns),
+            (None, None, "example.org", S2sError::Dns),
             (Some(srv_record("xmpp")), None, "xmpp", S2sError::Dns),
         ];
         for (row, (starttls, direct, hosts, error)) in cases.into_iter().enumerate() {
