@@ -41,10 +41,15 @@ fn run_scenario(testbed: &FederationTestbed) -> Result {
     let _prosody = PeerServer::Prosody { is_managed: false }.start(testbed, DomainProof::Certificate)?;
     read_until(&mut juliet, "<presence type='unavailable' from='hall@rooms.our.test/romeo'/>")?;
     let mut romeo = testbed.log_in(THEIRS, "romeo")?;
-    // Prosody has lost its room and the list of occupants. Juliet is in the room again without any action, before Romeo
-    // or after him.
-    send_join(&mut romeo, theirs, "romeo")?;
-    read_until(&mut romeo, "<presence from='hall@rooms.their.test/juliet'/>")?;
+    // Prosody has lost its room and the list of occupants. Juliet is told so, and joins again.
+    read_until(
+        &mut juliet,
+        "<presence type='unavailable' from='hall@rooms.their.test/juliet'>\
+         <x xmlns='http://jabber.org/protocol/muc#user'><item role='none'/><status code='110'/><status code='333'/></x>\
+         </presence>",
+    )?;
+    enter(&mut romeo, theirs, "romeo")?;
+    enter(&mut juliet, theirs, "juliet")?;
     send_groupchat(&mut romeo, theirs, "welcome back")?;
     expect_next_message(&mut juliet, theirs, "welcome back")?;
     send_groupchat(&mut juliet, theirs, "was I away?")?;
@@ -66,14 +71,10 @@ fn expect_next_message(client: &mut TestClient, room: &str, text: &str) -> Resul
     }
 }
 
-fn send_join(client: &mut TestClient, room: &str, nick: &str) -> Result {
+fn enter(client: &mut TestClient, room: &str, nick: &str) -> Result {
     client.try_send(&format!(
         "<presence to='{room}/{nick}'><x xmlns='http://jabber.org/protocol/muc'/></presence>"
-    ))
-}
-
-fn enter(client: &mut TestClient, room: &str, nick: &str) -> Result {
-    send_join(client, room, nick)?;
+    ))?;
     read_until(client, &format!("<presence from='{room}/{nick}'/>"))
 }
 

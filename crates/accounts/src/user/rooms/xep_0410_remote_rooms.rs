@@ -1,10 +1,10 @@
 //! XEP-0410 MUC Self-Ping (Schrödinger's Chat), version 1.1.0, on behalf of clients: it checks whether they are still
 //! in the rooms of other servers. The server pings a room after the connection to its server broke, and after a long
-//! silence. If a client is not in the room any more, the server resends the client's join request, and the client
-//! gets the messages that it missed. It is notified only if the room refuses the request. Rooms of this server check
-//! their occupants themselves.
+//! silence. If a client is not in the room any more, the server tells it so, with the status code 333. It never joins
+//! on its own: only the client knows which messages it lacks, and can configure a room that its join creates. Rooms
+//! of this server check their occupants themselves.
 
-mod late_joins;
+mod addresses;
 mod leaving;
 mod occupants;
 mod reflections;
@@ -18,14 +18,16 @@ use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use leaving::PendingLeave;
-use occupants::RemoteOccupant;
+use occupants::{PingState, RemoteOccupant};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::remote::ConnectionLossNotice;
 use stentor_entity_core::stanza::xep_0045_status::{absent, with_codes};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{FullJid, IqType, Jid, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
+use stentor_xmpp::{
+    FullJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind, ns,
+};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     records: &[(leaving::RECORD, |user, record| user.rooms.remote_occupants.recover_leaving(record))],
@@ -44,8 +46,10 @@ const ROOM_PROPERTY_PREFIX: &str = "room ";
 /// The prefix of the properties for rooms that have not responded to the client's join request. The address in the
 /// room follows.
 const JOINING_PROPERTY_PREFIX: &str = "entering ";
-/// The prefix of the ids of stanzas that the server itself sends to rooms.
+/// The prefix of the ids of stanzas that the server itself sends to rooms. The time on the monotonic clock follows.
 const ID_PREFIX: &str = "still-in-";
+/// XEP-0045, "Service removes user because of error response": the client is out of the room for technical reasons.
+const REMOVAL_CODES: [u16; 2] = [110, 333];
 /// Milliseconds of silence after which the room is pinged (3.1).
 const SELF_PING_INTERVAL: u64 = 15 * 60_000;
 /// Milliseconds after which a ping without a response is retried.
@@ -59,9 +63,16 @@ impl Resource {
     /// True if the client has asked to join this room of another server, and has not left it. Plain directed presence
     /// does not count, since its recipient may be a person.
     pub(crate) fn is_in_remote_room(&self, room: &str) -> bool {
-        let mut addresses =
-            self.properties.iter().filter_map(|(name, _)| name.strip_prefix(ROOM_PROPERTY_PREFIX));
-        addresses.any(|address| address.split_once('/').is_some_and(|(bare, _)| bare == room))
+        self.room_password(room).is_some()
+    }
+
+    /// The password with which the client has asked to join this room of another server. It is empty if there is none.
+    fn room_password(&self, room: &str) -> Option<&str> {
+        let is_in_room = |name: &str| {
+            let address = name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|address| address.split_once('/'));
+            address.is_some_and(|(bare, _)| bare == room)
+        };
+        self.properties.iter().find(|(name, _)| is_in_room(name)).map(|(_, password)| password)
     }
 }
 
@@ -87,18 +98,15 @@ impl User {
                 x.child("password", ns::MUC).map(|password| password.text()).unwrap_or_default()
             }
             None => {
-                let room = address.to_bare();
-                let of_room = |(name, _): &(&str, &str)| {
-                    let address =
-                        name.strip_prefix(ROOM_PROPERTY_PREFIX).and_then(|address| address.split_once('/'));
-                    address.is_some_and(|(bare, _)| bare == room.as_str())
-                };
-                let Some((_, password)) = resource.properties.iter().find(of_room) else { return };
+                let Some(password) = resource.room_password(address.bare()) else { return };
                 password.to_owned()
             }
         };
         resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{address}"), Some(&password));
         let client = resource.jid.clone();
+        if presence.has_child("x", ns::MUC) {
+            self.rooms.remote_occupants.ignore_pings(&client, &address);
+        }
         self.monitor_occupant(now, &client, &address, effects);
     }
 
@@ -131,7 +139,7 @@ impl User {
         self.schedule_self_pings(now, effects);
     }
 
-    /// A client leaves a room, or all of them.
+    /// A client leaves the room of this address, or all rooms. It is in a room only once, so the nickname does not matter.
     pub(crate) fn on_remote_leave(
         &mut self,
         now: Now,
@@ -139,47 +147,60 @@ impl User {
         at: Option<&Jid>,
         effects: &mut Effects,
     ) {
-        let Some(resource) = self.resources.get_mut(index) else { return };
+        let Some(resource) = self.resources.get(index) else { return };
         if !self.rooms.remote_occupants.pending_leaves.is_empty() {
             self.rooms.remote_occupants.cancel_late_joins(&resource.jid, at);
         }
-        if self.rooms.remote_occupants.is_empty() {
-            return;
-        }
-        let is_left = |occupant: &RemoteOccupant| {
-            occupant.client == resource.jid
-                && at.is_none_or(|left| left.as_str() == occupant.address.as_str())
-        };
-        let left: Vec<RemoteOccupant> =
-            self.rooms.remote_occupants.occupants.extract_if(.., |occupant| is_left(occupant)).collect();
+        let is_left = |address: &FullJid| at.is_none_or(|left| left.bare() == address.bare());
+        let left = self.remove_remote_occupants(index, is_left);
         if left.is_empty() {
             return;
         }
         for occupant in left {
-            resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{}", occupant.address), None);
-            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{}", occupant.address), None);
             self.rooms.remote_occupants.watch_leaving(Some(now), occupant.client, occupant.address);
+        }
+        // If the client becomes unavailable, the caller records that.
+        if at.is_some()
+            && let Some(resource) = self.resources.get(index)
+        {
+            resource.send_snapshot(effects);
+            self.record_online(now, index, true, effects);
         }
         self.record_leaving(effects);
         self.schedule_self_pings(now, effects);
     }
 
-    fn leave_remote_at(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
-        let Some(RemoteOccupant { client, address, .. }) =
-            self.rooms.remote_occupants.occupants.get(occupant_index)
-        else {
-            return;
-        };
-        let client = client.clone();
-        let address = address.to_jid();
-        if let Some(index) = self.resources.iter().position(|resource| resource.jid == client) {
-            self.on_remote_leave(now, index, Some(&address), effects);
-            self.rooms.remote_occupants.end_checks(client.as_str(), address.as_str());
-            self.record_leaving(effects);
-            if let Some(resource) = self.resources.get_mut(index) {
-                resource.remove_directed(&address);
-                resource.send_snapshot(effects);
-            }
+    /// Makes a client forget those of its addresses in remote rooms that `is_removed` selects. Returns their occupants.
+    /// The caller sends the snapshot.
+    fn remove_remote_occupants(
+        &mut self,
+        index: usize,
+        is_removed: impl Fn(&FullJid) -> bool,
+    ) -> Vec<RemoteOccupant> {
+        let Some(resource) = self.resources.get_mut(index) else { return Vec::new() };
+        if self.rooms.remote_occupants.is_empty() {
+            return Vec::new();
+        }
+        let is_match =
+            |occupant: &mut RemoteOccupant| occupant.client == resource.jid && is_removed(&occupant.address);
+        let removed: Vec<_> = self.rooms.remote_occupants.occupants.extract_if(.., is_match).collect();
+        for RemoteOccupant { address, .. } in &removed {
+            resource.properties.set(&format!("{ROOM_PROPERTY_PREFIX}{address}"), None);
+            resource.properties.set(&format!("{JOINING_PROPERTY_PREFIX}{address}"), None);
+            resource.remove_directed(&address.to_jid());
+        }
+        removed
+    }
+
+    /// Ends an occupant session that the client itself has not left. No `unavailable` is resent for it.
+    fn end_remote_occupant(&mut self, now: Now, client: &FullJid, address: &FullJid, effects: &mut Effects) {
+        let Some(index) = self.resources.iter().position(|resource| resource.jid == *client) else { return };
+        self.remove_remote_occupants(index, |other| other == address);
+        self.rooms.remote_occupants.watch_leaving(Some(now), client.clone(), address.clone());
+        self.rooms.remote_occupants.end_checks(client.as_str(), address.as_str());
+        self.record_leaving(effects);
+        if let Some(resource) = self.resources.get(index) {
+            resource.send_snapshot(effects);
         }
     }
 
@@ -191,7 +212,7 @@ impl User {
     ) -> FilterStep {
         let ReceivedStanza { now, stanza, .. } = received;
         self.on_reflection(now, stanza, effects);
-        self.on_late_join(now, stanza, effects);
+        self.follow_address(now, stanza, effects);
         self.on_leave_presence(stanza);
         let Some(from) = stanza.from() else { return FilterStep::Continue };
         // This notice can also arrive after the last client has left its remote rooms.
@@ -206,19 +227,13 @@ impl User {
             return FilterStep::Continue;
         }
         let Some(client) = stanza.to().and_then(Jid::to_full) else { return FilterStep::Continue };
-        let room = from.to_bare();
-        if stanza.kind() == StanzaKind::Presence
-            && let Some(text) = self.rooms.remote_occupants.on_presence(&client, from, stanza.presence_type())
-        {
-            self.notify_limit(&text, effects);
-        }
-        for occupant in
-            self.rooms.remote_occupants.occupants.iter_mut().filter(|occupant| occupant.client == client)
-        {
-            if occupant.address.to_bare() == room && !stanza.is_error() {
-                occupant.last_received = now.unix;
-                if !self.resources.iter().any(|resource| occupant.is_joining(resource)) {
-                    occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
+        if is_for_occupants(stanza) {
+            for occupant in self.rooms.remote_occupants.occupants.iter_mut() {
+                if occupant.client == client && occupant.address.bare() == from.bare() {
+                    occupant.last_received = now.unix;
+                    if !self.resources.iter().any(|resource| occupant.is_joining(resource)) {
+                        occupant.postpone_ping(now);
+                    }
                 }
             }
         }
@@ -278,33 +293,20 @@ impl User {
             }
             PresenceType::Unavailable => self.on_ended_by_room(now, occupant_index, effects),
             PresenceType::Error if occupant.is_joined && is_unreachable(stanza) => {
-                // The client is not notified of an outage, since the server brings it back into the room.
-                occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+                // The client may still be in the room after the outage.
+                occupant.ping_after(now, PING_RETRY_INTERVAL);
                 self.schedule_self_pings(now, effects);
                 return true;
             }
-            PresenceType::Error => {
-                let client = occupant.client.clone();
-                let address = occupant.address.clone();
-                self.on_ended_by_room(now, occupant_index, effects);
-                if is_ours(stanza) {
-                    // XEP-0045 7.2.18: the client is not in the room any more, for technical reasons.
-                    self.notify_occupant_left(&client, &address, &[110, 333], effects);
-                    return true;
-                }
+            PresenceType::Error if is_ours(stanza) => {
+                self.on_occupant_lost(now, occupant_index, effects);
+                return true;
             }
+            PresenceType::Error => self.on_ended_by_room(now, occupant_index, effects),
             _ => {
                 // XEP-0045 7.1: a client's own presence comes last, after that of all other occupants.
                 occupant.is_joined = true;
-                occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
-                let client = occupant.client.clone();
-                let unseen = std::mem::take(&mut occupant.unseen);
-                let room = occupant.address.to_bare();
-                // These occupants left while the room could not be reached.
-                let gone = unseen.iter().filter_map(|nick| room.with_resource(nick).ok());
-                for address in gone {
-                    self.notify_occupant_left(&client, &address, &[], effects);
-                }
+                occupant.postpone_ping(now);
                 self.end_joining(occupant_index, effects);
             }
         }
@@ -330,7 +332,7 @@ impl User {
             };
             let remote_occupants = self.rooms.remote_occupants.occupants.iter_mut().filter(is_match);
             for occupant in remote_occupants {
-                occupant.next_ping = now.monotonic + RECONNECT_PING_DELAY;
+                occupant.ping_after(now, RECONNECT_PING_DELAY);
             }
             self.schedule_self_pings(now, effects);
         }
@@ -339,33 +341,29 @@ impl User {
     /// Takes a client out of all remote rooms, because it has missed messages. It can join again, and fetch them.
     pub(super) fn leave_remote_rooms(&mut self, now: Now, index: usize, effects: &mut Effects) {
         let Some(client) = self.resources.get(index).map(|resource| resource.jid.clone()) else { return };
-        let remote_occupants = self
-            .rooms
-            .remote_occupants
-            .occupants
-            .iter()
-            .enumerate()
-            .filter(|(_, occupant)| occupant.client == client);
-        let remote_occupants: Vec<(usize, FullJid)> = remote_occupants
-            .map(|(occupant_index, occupant)| (occupant_index, occupant.address.clone()))
-            .collect();
-        for (occupant_index, address) in remote_occupants.into_iter().rev() {
+        let occupants = self.rooms.remote_occupants.occupants.iter();
+        let of_client = occupants.filter(|occupant| occupant.client == client);
+        let addresses: Vec<FullJid> = of_client.map(|occupant| occupant.address.clone()).collect();
+        for address in addresses {
             let presence = bare_presence(PresenceType::Unavailable, client.to_jid());
             self.route(presence.with_to(address.to_jid()), effects);
-            self.leave_remote_at(now, occupant_index, effects);
-            self.notify_occupant_left(&client, &address, &[110, 333], effects);
+            self.end_remote_occupant(now, &client, &address, effects);
+            self.notify_removal(&client, &address, effects);
         }
     }
 
-    /// Notifies a client that the occupant with this address is not in the room any more.
-    fn notify_occupant_left(
-        &mut self,
-        client: &FullJid,
-        address: &FullJid,
-        codes: &[u16],
-        effects: &mut Effects,
-    ) {
-        let x = with_codes(absent(), codes);
+    /// The room does not have this occupant, and the client does not know it yet.
+    fn on_occupant_lost(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
+        let Some(occupant) = self.rooms.remote_occupants.occupants.get(occupant_index) else { return };
+        let client = occupant.client.clone();
+        let address = occupant.address.clone();
+        self.on_ended_by_room(now, occupant_index, effects);
+        self.notify_removal(&client, &address, effects);
+    }
+
+    /// Notifies a client in the room's name that it is not in the room any more.
+    fn notify_removal(&mut self, client: &FullJid, address: &FullJid, effects: &mut Effects) {
+        let x = with_codes(absent(), &REMOVAL_CODES);
         let presence = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
         self.deliver_to_addressed(presence.with(&x.build()), effects);
     }
@@ -379,43 +377,44 @@ impl User {
         effects: &mut Effects,
     ) {
         let Some(occupant) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
+        let sent_at = response.id().and_then(|id| id.strip_prefix(ID_PREFIX)?.parse().ok());
+        if !sent_at.is_some_and(|sent_at| occupant.awaits_response(sent_at)) {
+            return;
+        }
         let condition = if response.iq_type() == IqType::Error { condition_of(response) } else { None };
         match condition {
             None | Some(StanzaCondition::ServiceUnavailable | StanzaCondition::FeatureNotImplemented) => {
-                occupant.next_ping = now.monotonic + SELF_PING_INTERVAL;
+                occupant.ping_state = PingState::Idle;
+                occupant.postpone_ping(now);
                 if self.end_joining(occupant_index, effects) {
-                    // The room has let the client in, but its response was lost.
-                    self.rejoin_remote(now, occupant_index, effects);
+                    self.repeat_join(now, occupant_index, effects);
                 }
             }
             Some(condition)
                 if condition == StanzaCondition::ResourceConstraint || is_unreachable(response) =>
             {
-                occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+                occupant.ping_after(now, PING_RETRY_INTERVAL);
             }
             // This includes `item-not-found`. This server knows of changed nicknames, so the room does not exist any
             // more, for example after a restart.
-            Some(_) => self.rejoin_remote(now, occupant_index, effects),
+            Some(_) => self.on_occupant_lost(now, occupant_index, effects),
         }
         self.schedule_self_pings(now, effects);
     }
 
-    /// Resends a client's join request. The room sends the messages since the last stanza that was received from it.
-    fn rejoin_remote(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
+    /// Resends the join request of a client that the room has let in, because the response was lost. The client still
+    /// waits for it. The history is limited to the time after the room's last stanza.
+    fn repeat_join(&mut self, now: Now, occupant_index: usize, effects: &mut Effects) {
         let Some(occupant) = self.rooms.remote_occupants.occupants.get_mut(occupant_index) else { return };
         let Some(resource) = self.resources.iter().find(|resource| resource.jid == occupant.client) else {
             return;
         };
         occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
-        occupant.unseen.append(&mut occupant.others);
         let shown = resource.presence.as_ref().map(|presence| presence.stanza.clone());
         let mut presence =
             shown.unwrap_or_else(|| bare_presence(PresenceType::Available, occupant.client.to_jid()));
         let mut x = ElementBuilder::new("x", ns::MUC);
-        let password = resource
-            .properties
-            .get(&format!("{ROOM_PROPERTY_PREFIX}{}", occupant.address))
-            .unwrap_or_default();
+        let password = resource.room_password(occupant.address.bare()).unwrap_or_default();
         if !password.is_empty() {
             x = x.open("password", ns::MUC).text(password).close();
         }
@@ -437,7 +436,7 @@ impl User {
             .iter_mut()
             .filter(|occupant| occupant.next_ping <= now.monotonic)
         {
-            occupant.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+            occupant.record_ping(now);
             let mut ping =
                 Stanza::iq(IqType::Get, &format!("{ID_PREFIX}{}", now.monotonic)).with_from(&occupant.client);
             ping.set_to(Some(occupant.address.to_jid()));
@@ -458,6 +457,15 @@ impl User {
         if let Some(next) = next {
             UserTimer::SelfPing.ensure(next.saturating_sub(now.monotonic), effects);
         }
+    }
+}
+
+/// True for a stanza that a room sends only to its occupants.
+fn is_for_occupants(stanza: &Stanza) -> bool {
+    match stanza.kind() {
+        StanzaKind::Message => stanza.message_type() == MessageType::Groupchat,
+        StanzaKind::Presence => !stanza.is_error(),
+        StanzaKind::Iq => false,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Clients in rooms of other servers (XEP-0410). The server makes sure that they stay in the room.
+//! Clients in rooms of other servers (XEP-0410). The server tells them when a room has lost them.
 
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_scenarios::Scenario;
@@ -6,7 +6,9 @@ use stentor_xmpp::StanzaCondition;
 
 const A: &str = "alice@a.example/x";
 const THERE: &str = "rooms.there.example";
+const ROOM: &str = "den@rooms.there.example";
 const OCCUPANT_JID: &str = "den@rooms.there.example/ann";
+const ASSIGNED_JID: &str = "den@rooms.there.example/ann_irc";
 
 /// Alice has entered a room with a password, and has received a message there.
 fn entered() -> (Scenario, PeerConnectionId) {
@@ -52,38 +54,152 @@ fn error(condition: &str) -> String {
     format!("<error type='cancel'><{condition} xmlns='urn:ietf:params:xml:ns:xmpp-stanzas'/></error>")
 }
 
+/// The room responds to the ping with this id with an error.
+fn refuses_ping(scenario: &mut Scenario, id: &str, address: &str, condition: &str) {
+    let error = error(condition);
+    scenario.arrives(&format!("<iq type='error' id='{id}' from='{address}' to='{A}'>{error}</iq>"));
+}
+
+#[track_caller]
+fn assert_told_of_removal(scenario: &mut Scenario, address: &str) {
+    let removal = format!(
+        "<presence to='{A}' from='{address}' type='unavailable'>…<status code='110'/><status code='333'/></x></presence>"
+    );
+    scenario.assert_received(A, &[&removal]);
+}
+
+fn joins(scenario: &mut Scenario) {
+    let x = "<x xmlns='http://jabber.org/protocol/muc'/>";
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}'>{x}</presence>"));
+}
+
+/// A join by the server would hide the missed messages, undo a kick, or create the room.
 #[test]
-fn client_rejoins_remote_room_after_an_outage() {
-    let (mut scenario, link) = entered();
-    let id = breaks(&mut scenario, link);
-    let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
-    let sent = scenario.sent_to_remote().concat();
-    let join = "<x xmlns='http://jabber.org/protocol/muc'><password>open</password><history since='2023-11-14T22:14:20.000Z'/></x>";
-    assert!(sent.contains(join) && sent.contains(&format!("to='{OCCUPANT_JID}'")), "{sent}");
-    scenario.assert_received(A, &[]);
-    receives_self_presence(&mut scenario);
+fn client_that_the_room_has_lost_is_told_and_not_rejoined() {
+    for condition in ["not-acceptable", "item-not-found", "not-allowed", "gone"] {
+        let (mut scenario, link) = entered();
+        let id = breaks(&mut scenario, link);
+        refuses_ping(&mut scenario, &id, OCCUPANT_JID, condition);
+        assert_told_of_removal(&mut scenario, OCCUPANT_JID);
+        scenario.advance_time(3_600);
+        scenario.closes(A);
+        assert_eq!(scenario.sent_to_remote(), [""; 0], "{condition}");
+    }
 }
 
 #[test]
-fn client_learns_that_rejoining_failed() {
+fn response_to_a_ping_from_before_a_join_is_ignored() {
     let (mut scenario, link) = entered();
-    let ping_id = breaks(&mut scenario, link);
-    let response = error("not-acceptable");
-    scenario
-        .arrives(&format!("<iq type='error' id='{ping_id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
-    let again = id(&scenario.sent_to_remote().concat());
+    let id = breaks(&mut scenario, link);
+    joins(&mut scenario);
+    scenario.sent_to_remote();
+    refuses_ping(&mut scenario, &id, OCCUPANT_JID, "not-acceptable");
+    receives_self_presence(&mut scenario);
+    assert_eq!(scenario.sent_to_remote(), [""; 0]);
+}
+
+/// The room may have sent the message before it removed the client.
+#[test]
+fn late_message_does_not_put_off_the_ping_after_an_outage() {
+    let (mut scenario, link) = entered();
+    scenario.peer_event(THERE, PeerEvent::Disconnected(link, PeerDisconnect::Closed));
     scenario.arrives(&format!(
-        "<presence type='error' id='{again}' from='{OCCUPANT_JID}' to='{A}'>{}</presence>",
-        error("forbidden")
+        "<message from='{ROOM}/bob' to='{A}' type='groupchat'><body>late</body></message>"
     ));
-    scenario.assert_received(
-        A,
-        &["<presence to='alice@a.example/x' from='den@rooms.there.example/ann' type='unavailable'>\
-           …<status code='110'/><status code='333'/></x></presence>"],
-    );
-    scenario.advance_time(3_600);
-    assert_eq!(scenario.sent_to_remote(), [""; 0], "nobody asks any more");
+    scenario.advance_time(10);
+    scenario.reaches(THERE);
+    assert!(scenario.sent_to_remote().concat().contains("<ping "));
+}
+
+#[test]
+fn only_stanzas_for_occupants_put_off_the_ping() {
+    for (stanza, is_pinged) in [
+        (format!("<message from='{ROOM}/bob' to='{A}' type='groupchat'><body>hi</body></message>"), false),
+        (format!("<presence from='{ROOM}/bob' to='{A}'/>"), false),
+        (format!("<iq from='{ROOM}' to='{A}' type='result' id='info'/>"), true),
+    ] {
+        let (mut scenario, _) = entered();
+        scenario.advance_time(11 * 60);
+        assert_eq!(scenario.sent_to_remote(), [""; 0]);
+        scenario.arrives(&stanza);
+        scenario.advance_time(4 * 60);
+        scenario.reaches_if_asked(THERE);
+        assert_eq!(scenario.sent_to_remote().concat().contains("<ping "), is_pinged, "{stanza}");
+    }
+}
+
+/// Each way in which Alice gets the address [`ASSIGNED_JID`], for which she has not asked (XEP-0045 7.2.2, 7.6).
+fn with_assigned_nickname() -> [(Scenario, PeerConnectionId); 4] {
+    let requests: [fn(&mut Scenario); 4] = [
+        |_| {},
+        // She repeats her join.
+        |scenario| {
+            receives_assigned_presence(scenario);
+            joins(scenario);
+        },
+        // She asks for another nickname.
+        |scenario| {
+            receives_self_presence(scenario);
+            scenario.sends(A, &format!("<presence to='{ROOM}/Annie'/>"));
+            receives_end(scenario, "<status code='303'/>");
+        },
+        // The room renames her.
+        |scenario| {
+            receives_self_presence(scenario);
+            receives_end(scenario, "<status code='303'/>");
+        },
+    ];
+    requests.map(|request| {
+        let mut scenario = Scenario::federated(&[A]);
+        joins(&mut scenario);
+        let link = scenario.reaches(THERE);
+        request(&mut scenario);
+        receives_assigned_presence(&mut scenario);
+        scenario.sent_to_remote();
+        (scenario, link)
+    })
+}
+
+fn receives_assigned_presence(scenario: &mut Scenario) {
+    let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/><status code='210'/></x>";
+    scenario.arrives(&format!("<presence from='{ASSIGNED_JID}' to='{A}'>{x}</presence>"));
+    scenario.assert_received(A, &["<presence …<status code='210'/></x></presence>"]);
+}
+
+#[test]
+fn client_is_checked_under_its_assigned_nickname() {
+    for (mut scenario, link) in with_assigned_nickname() {
+        let id = breaks(&mut scenario, link);
+        refuses_ping(&mut scenario, &id, ASSIGNED_JID, "not-acceptable");
+        assert_told_of_removal(&mut scenario, ASSIGNED_JID);
+        scenario.advance_time(3_600);
+        scenario.reaches_if_asked(THERE);
+        assert_eq!(scenario.sent_to_remote(), [""; 0]);
+    }
+}
+
+#[test]
+fn client_with_an_assigned_nickname_leaves_by_any_address_of_the_room() {
+    for address in [ASSIGNED_JID, OCCUPANT_JID, ROOM] {
+        for (mut scenario, _) in with_assigned_nickname() {
+            scenario.sends(A, &format!("<presence to='{address}' type='unavailable'/>"));
+            scenario.sent_to_remote();
+            scenario.arrives(&format!("<presence from='{ASSIGNED_JID}' to='{A}' type='unavailable'/>"));
+            scenario.advance_time(3_600);
+            scenario.closes(A);
+            scenario.reaches_if_asked(THERE);
+            assert_eq!(scenario.sent_to_remote(), [""; 0], "{address}");
+        }
+    }
+}
+
+#[test]
+fn logout_leaves_the_room_under_the_assigned_nickname() {
+    for (mut scenario, _) in with_assigned_nickname() {
+        scenario.closes(A);
+        let sent = scenario.sent_to_remote();
+        assert!(matches!(&*sent, [leave] if leave.contains(ASSIGNED_JID)), "{sent:?}");
+    }
 }
 
 #[test]
@@ -126,30 +242,6 @@ fn remote_rooms_survive_the_loss_of_the_user() {
     scenario.advance_time(10);
     let sent = scenario.sent_to_remote().concat();
     assert!(sent.contains("<ping ") && sent.contains(OCCUPANT_JID), "{sent}");
-}
-
-/// The client is notified of occupants who left while the room could not be reached.
-#[test]
-fn occupant_who_left_during_outage_is_shown_unavailable() {
-    let (mut scenario, link) = entered();
-    let there =
-        |nick: &str, kind: &str| format!("<presence from='den@rooms.there.example/{nick}' to='{A}'{kind}/>");
-    for nick in ["bob", "carol", "dave"] {
-        scenario.arrives(&there(nick, ""));
-    }
-    scenario.arrives(&there("dave", " type='unavailable'"));
-    scenario.take(A);
-    let id = breaks(&mut scenario, link);
-    let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
-    scenario.arrives(&there("bob", ""));
-    scenario.assert_received(A, &["<presence …/bob'/>"]);
-    let x = "<x xmlns='http://jabber.org/protocol/muc#user'><status code='110'/></x>";
-    scenario.arrives(&format!("<presence from='{OCCUPANT_JID}' to='{A}'>{x}</presence>"));
-    scenario.assert_received(
-        A,
-        &["<presence …/carol' type='unavailable'>…role='none'/></x></presence>", "<presence …code='110'…"],
-    );
 }
 
 /// The sender has seen his message in the room, but the other server was lost before it acknowledged the message.
@@ -452,14 +544,33 @@ fn join_response_after_an_outdated_error_leaves_no_ghost() {
 }
 
 #[test]
-fn restored_occupant_rejoins_with_its_password() {
+fn restored_occupant_is_checked_after_an_outage() {
     let (mut scenario, link) = entered();
     receives_end(&mut scenario, "");
     receives_self_presence(&mut scenario);
     let id = breaks(&mut scenario, link);
-    let response = error("not-acceptable");
-    scenario.arrives(&format!("<iq type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{response}</iq>"));
-    assert!(scenario.sent_to_remote().concat().contains("<password>open<"));
+    refuses_ping(&mut scenario, &id, OCCUPANT_JID, "not-acceptable");
+    assert_told_of_removal(&mut scenario, OCCUPANT_JID);
+}
+
+#[test]
+fn join_whose_response_was_lost_is_repeated_with_its_password() {
+    let mut scenario = Scenario::federated(&[A]);
+    let x = "<x xmlns='http://jabber.org/protocol/muc'><password>open</password></x>";
+    scenario.sends(A, &format!("<presence to='{OCCUPANT_JID}'>{x}</presence>"));
+    let link = scenario.reaches(THERE);
+    scenario.sent_to_remote();
+    let id = breaks(&mut scenario, link);
+    scenario.arrives(&format!("<iq type='result' id='{id}' from='{OCCUPANT_JID}' to='{A}'/>"));
+    let sent = scenario.sent_to_remote().concat();
+    assert!(sent.contains("<password>open</password><history since='2023-11-14T22:13:20.000Z'/>"), "{sent}");
+    // The room refuses the repeated join.
+    let id = self::id(&sent);
+    let refusal = error("forbidden");
+    scenario.arrives(&format!(
+        "<presence type='error' id='{id}' from='{OCCUPANT_JID}' to='{A}'>{refusal}</presence>"
+    ));
+    assert_told_of_removal(&mut scenario, OCCUPANT_JID);
 }
 
 #[test]

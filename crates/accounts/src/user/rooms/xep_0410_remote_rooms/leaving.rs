@@ -39,7 +39,7 @@ pub(super) struct PendingLeave {
     checks: usize,
     /// True if the room's last response says that the client is out.
     is_confirmed: bool,
-    /// The password of an occupant session that the room has ended, and that a [late join response](super::late_joins)
+    /// The password of an occupant session that the room has ended, and that a [late join response](super::addresses)
     /// restores. `None` if the client has left.
     late_join_password: Option<String>,
 }
@@ -57,6 +57,13 @@ impl PendingLeave {
 
     fn has_checks(&self) -> bool {
         self.checks < CHECK_DELAYS.len()
+    }
+
+    fn allows_late_join(&self, client: &str, room: &str) -> bool {
+        self.late_join_password.is_some()
+            && self.has_checks()
+            && self.client.as_str() == client
+            && self.address.bare() == room
     }
 }
 
@@ -106,17 +113,24 @@ impl RemoteOccupants {
         }
     }
 
-    /// Takes the password of a leave that a join response can still undo.
-    pub(super) fn take_late_join(&mut self, client: &str, address: &str) -> Option<String> {
-        let leave = self.pending_leaves.iter_mut().find(|leave| leave.matches(client, address))?;
-        let password = leave.late_join_password.take()?;
-        leave.has_checks().then_some(password)
+    /// True if a join response can still undo one of the client's leaves from this room.
+    pub(super) fn allows_late_join(&self, client: &str, room: &str) -> bool {
+        self.pending_leaves.iter().any(|leave| leave.allows_late_join(client, room))
     }
 
-    /// The client itself leaves this address, or all rooms. A join response does not bring it back any more.
+    /// Takes the password of the client's leaves from this room that a join response can still undo.
+    pub(super) fn take_late_join(&mut self, client: &str, room: &str) -> Option<String> {
+        let mut password = None;
+        for leave in self.pending_leaves.iter_mut().filter(|leave| leave.allows_late_join(client, room)) {
+            password = leave.late_join_password.take();
+        }
+        password
+    }
+
+    /// The client itself leaves the room of this address, or all rooms. A join response does not bring it back any more.
     pub(super) fn cancel_late_joins(&mut self, client: &FullJid, at: Option<&Jid>) {
         for leave in self.pending_leaves.iter_mut().filter(|leave| leave.client == *client) {
-            if at.is_none_or(|left| left.as_str() == leave.address.as_str()) {
+            if at.is_none_or(|left| left.bare() == leave.address.bare()) {
                 leave.late_join_password = None;
             }
         }

@@ -1,16 +1,25 @@
 //! XEP-0410, version 1.1.0: what an account knows about its clients in rooms of other servers.
 
 use super::leaving::PendingLeave;
-use super::{JOINING_PROPERTY_PREFIX, RECONNECT_PING_DELAY, REMOTE_OCCUPANTS_MAX, SELF_PING_INTERVAL};
+use super::{
+    JOINING_PROPERTY_PREFIX, PING_RETRY_INTERVAL, RECONNECT_PING_DELAY, REMOTE_OCCUPANTS_MAX,
+    SELF_PING_INTERVAL,
+};
 use crate::user::sessions::Resource;
-use std::collections::BTreeSet;
 use stentor_engine::Now;
 use stentor_entity_core::state::lazy_box::ConstEmpty;
-use stentor_xmpp::{FullJid, Jid, PresenceType};
+use stentor_xmpp::FullJid;
 
-/// The number of nicknames that are remembered for one account, for all remote rooms together. For further occupants,
-/// a client may not learn that they left during an outage.
-const NICKS_MAX: usize = 100_000;
+/// Where the check of an occupant stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PingState {
+    /// Only silence causes a ping.
+    Idle,
+    /// The room may have removed the client. Its stanzas prove nothing, because they can be older than that.
+    Due,
+    /// The response to a ping from this time on decides. The time is on the monotonic clock.
+    Sent { since: u64 },
+}
 
 /// A client in a room of another server.
 #[derive(Debug)]
@@ -23,13 +32,36 @@ pub(super) struct RemoteOccupant {
     pub(super) last_received: u64,
     /// When the room is pinged next, on the monotonic clock.
     pub(super) next_ping: u64,
-    /// The nicknames of the other occupants that the client was shown.
-    pub(super) others: BTreeSet<Box<str>>,
-    /// Occupants that the client was shown before it had to enter again, and that have not been shown since.
-    pub(super) unseen: BTreeSet<Box<str>>,
+    pub(super) ping_state: PingState,
 }
 
 impl RemoteOccupant {
+    /// Schedules a ping that no stanza of the room postpones. `delay` is in milliseconds.
+    pub(super) fn ping_after(&mut self, now: Now, delay: u64) {
+        self.ping_state = PingState::Due;
+        self.next_ping = now.monotonic + delay;
+    }
+
+    /// Notes that a ping is sent, and schedules its retry.
+    pub(super) fn record_ping(&mut self, now: Now) {
+        self.next_ping = now.monotonic + PING_RETRY_INTERVAL;
+        if !matches!(self.ping_state, PingState::Sent { .. }) {
+            self.ping_state = PingState::Sent { since: now.monotonic };
+        }
+    }
+
+    /// True if the response to the ping from this time, on the monotonic clock, is not outdated.
+    pub(super) fn awaits_response(&self, sent_at: u64) -> bool {
+        matches!(self.ping_state, PingState::Sent { since } if since <= sent_at)
+    }
+
+    /// Begins a new period of silence, unless a ping is due in any case.
+    pub(super) fn postpone_ping(&mut self, now: Now) {
+        if self.ping_state != PingState::Due {
+            self.next_ping = now.monotonic + SELF_PING_INTERVAL;
+        }
+    }
+
     /// True if this resource is the client, and waits for the response to its join request.
     pub(super) fn is_joining(&self, resource: &Resource) -> bool {
         resource.jid == self.client
@@ -45,17 +77,11 @@ pub(crate) struct RemoteOccupants {
     pub(super) pending_leaves: Vec<PendingLeave>,
     /// True if the store has a record of pending leaves.
     pub(super) has_record: bool,
-    /// True if the account was notified that it has reached [`NICKS_MAX`].
-    is_nick_limit_reported: bool,
 }
 
 impl ConstEmpty for RemoteOccupants {
-    const EMPTY: &'static Self = &Self {
-        occupants: Vec::new(),
-        pending_leaves: Vec::new(),
-        has_record: false,
-        is_nick_limit_reported: false,
-    };
+    const EMPTY: &'static Self =
+        &Self { occupants: Vec::new(), pending_leaves: Vec::new(), has_record: false };
 }
 
 impl RemoteOccupants {
@@ -66,86 +92,36 @@ impl RemoteOccupants {
         if is_known || self.occupants.len() >= REMOTE_OCCUPANTS_MAX {
             return is_known;
         }
-        // If another process had this user, only that one knew the state of the connection.
-        let next_ping = now.monotonic + if is_joined { RECONNECT_PING_DELAY } else { SELF_PING_INTERVAL };
-        let client = client.clone();
-        let address = address.clone();
-        let others = BTreeSet::new();
-        let unseen = BTreeSet::new();
-        self.occupants.push(RemoteOccupant {
-            client,
-            address,
+        let mut occupant = RemoteOccupant {
+            client: client.clone(),
+            address: address.clone(),
             is_joined,
             last_received: now.unix,
-            next_ping,
-            others,
-            unseen,
-        });
+            next_ping: now.monotonic + SELF_PING_INTERVAL,
+            ping_state: PingState::Idle,
+        };
+        // If another process had this user, only that one knew the state of the connection.
+        if is_joined {
+            occupant.ping_after(now, RECONNECT_PING_DELAY);
+        }
+        self.occupants.push(occupant);
         true
     }
 
-    /// A room has sent a client the presence of an occupant, who may be the client itself. Returns a notice for the
-    /// account, the first time that there is no room for a nickname.
-    pub(super) fn on_presence(
-        &mut self,
-        client: &FullJid,
-        from: &Jid,
-        presence: PresenceType,
-    ) -> Option<String> {
-        let nick = from.resource()?;
-        let has_room = self.occupants.iter().map(|occupant| occupant.others.len()).sum::<usize>() < NICKS_MAX;
-        let is_match = |occupant: &&mut RemoteOccupant| {
-            occupant.client == *client && occupant.address.bare() == from.bare()
-        };
-        for occupant in
-            self.occupants.iter_mut().filter(is_match).filter(|occupant| occupant.address.resource() != nick)
-        {
-            match presence {
-                PresenceType::Available if has_room => {
-                    occupant.others.insert(nick.into());
-                }
-                PresenceType::Unavailable => {
-                    occupant.others.remove(nick);
-                }
-                _ => {}
+    /// The client asks to join. The response to an earlier ping does not say whether that succeeds.
+    pub(super) fn ignore_pings(&mut self, client: &FullJid, address: &FullJid) {
+        for occupant in &mut self.occupants {
+            if occupant.client == *client
+                && occupant.address == *address
+                && matches!(occupant.ping_state, PingState::Sent { .. })
+            {
+                occupant.ping_state = PingState::Due;
             }
-            occupant.unseen.remove(nick);
         }
-        if has_room || self.is_nick_limit_reported {
-            return None;
-        }
-        self.is_nick_limit_reported = true;
-        Some(format!(
-            "The server tracks at most {NICKS_MAX} occupants in your rooms on other servers. After an outage, these \
-             rooms may show people who have left, until you rejoin."
-        ))
     }
 
     /// True if no client is in a room of another server.
     pub(super) fn is_empty(&self) -> bool {
         self.occupants.is_empty()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nickname_limit_is_reported_once() {
-        let jid = |text| FullJid::parse(text).expect("an address");
-        let client = jid("a@a.example/x");
-        let mut occupants = RemoteOccupants::default();
-        occupants.add(Now::default(), &client, &jid("den@b.example/ann"), true);
-        for occupant in occupants.occupants.iter_mut() {
-            occupant.others.extend((1..NICKS_MAX).map(|number| number.to_string().into()));
-        }
-        let others = ["den@b.example/x", "den@b.example/y", "den@b.example/z"];
-        let notices =
-            others.map(|other| occupants.on_presence(&client, &jid(other).to_jid(), PresenceType::Available));
-        assert_eq!(
-            notices.map(|text| text.is_some_and(|text| text.contains("100000"))),
-            [false, true, false]
-        );
     }
 }
