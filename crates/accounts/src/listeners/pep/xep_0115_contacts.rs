@@ -2,8 +2,9 @@
 //! is interested. Their servers pass on every notification, so the account itself sends only those that a client wants
 //! (XEP-0163 4.3.2). For contacts on this server, `notify.rs` has the rules.
 //!
-//! An account remembers these clients from the moment at which it asks its contacts for presence, until its own last
-//! client is unavailable. In between it knows all clients of a contact.
+//! From the moment at which an account asks its contacts for presence, until its own last client is unavailable, it
+//! knows all clients of a contact. At other times it knows only those whose presence has arrived since it was loaded.
+//! That is enough to send each new client the last items (XEP-0163 4.3.4).
 
 use super::xep_0115_interests::{caps_hash, parse_interests, wants};
 use super::{PepListener, PepView};
@@ -30,9 +31,10 @@ const SUSPECT_TIMEOUT: u64 = 30_000;
 /// The clients of contacts on other servers.
 #[derive(Debug, Default)]
 pub(super) struct ContactClients {
-    /// `None` if the contacts were not asked for presence. A part of a contact's clients would be no help: the others
-    /// would get nothing.
-    contacts: Option<BTreeMap<BareJid, Vec<ContactClient>>>,
+    contacts: BTreeMap<BareJid, Vec<ContactClient>>,
+    /// True if the contacts were asked for presence. Otherwise notifications cannot go by client, because the unknown
+    /// clients would get nothing.
+    is_complete: bool,
     requests: Vec<ContactCapsRequest>,
     /// The number of the last request.
     last: u64,
@@ -69,19 +71,21 @@ struct ContactCapsRequest {
 }
 
 impl PepListener {
-    /// The contacts are about to be asked for their presence. Their clients are remembered from now on.
+    /// The contacts are about to be asked for their presence. All their clients are known from now on.
     pub(crate) fn watch_contacts(&mut self) {
-        self.contact_clients.contacts.get_or_insert_default();
+        if !self.contact_clients.is_complete {
+            self.contact_clients.start_over(true);
+        }
     }
 
-    /// The user's last client is unavailable, so contacts send no more presence.
+    /// The user's last client is unavailable, so the contacts' servers may stop sending presence.
     pub(crate) fn forget_contacts(&mut self) {
-        self.contact_clients = ContactClients::default();
+        self.contact_clients.start_over(false);
     }
 
     /// The server of these contacts was lost. Their clients may have gone without a notice.
     pub(crate) fn mark_contacts_suspect(&mut self, domain: &str) {
-        let contacts = self.contact_clients.contacts.iter_mut().flatten();
+        let contacts = self.contact_clients.contacts.iter_mut();
         let of_domain = contacts.filter(|(contact, _)| contact.domain() == domain);
         for client in of_domain.flat_map(|(_, clients)| clients) {
             client.is_suspect = true;
@@ -90,25 +94,38 @@ impl PepListener {
 }
 
 impl ContactClients {
+    /// Forgets all clients, except those that are being asked for their interests. They may wait for last items.
+    fn start_over(&mut self, is_complete: bool) {
+        self.is_complete = is_complete;
+        self.suspect_deadlines.clear();
+        self.contacts.retain(|_, clients| {
+            clients.retain(|client| self.requests.iter().any(|request| request.client == client.jid));
+            !clients.is_empty()
+        });
+    }
+
     /// The clients of a contact that get notifications of a node. `None` if the contact's clients are not known. Then
     /// one notification goes to the contact's bare JID (XEP-0163 4.3.2, 2).
     ///
     /// A client whose interests are not known gets the notification too. 4.3.2 demands nothing for this case. Most
     /// clients respond within a moment, and would otherwise miss the events in between.
     pub(super) fn interested(&self, contact: &BareJid, node: &str) -> Option<Vec<Jid>> {
-        let clients = self.contacts.as_ref()?.get(contact).filter(|clients| clients.len() < CLIENTS_MAX)?;
+        if !self.is_complete {
+            return None;
+        }
+        let clients = self.contacts.get(contact).filter(|clients| clients.len() < CLIENTS_MAX)?;
         let is_wanted =
             move |client: &&ContactClient| client.interests.as_ref().is_none_or(|all| wants(all, node));
         Some(clients.iter().filter(is_wanted).map(|client| client.jid.clone()).collect())
     }
 
     fn find(&mut self, jid: &Jid) -> Option<&mut ContactClient> {
-        self.contacts.as_mut()?.get_mut(&jid.to_bare())?.iter_mut().find(|client| client.jid == *jid)
+        self.contacts.get_mut(&jid.to_bare())?.iter_mut().find(|client| client.jid == *jid)
     }
 
     /// The clients of a contact that `predicate` selects.
     fn matching(&self, contact: &BareJid, predicate: impl Fn(&ContactClient) -> bool) -> Vec<Jid> {
-        let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
+        let clients = self.contacts.get(contact);
         let selected = clients.into_iter().flatten().filter(|client| predicate(client));
         selected.map(|client| client.jid.clone()).collect()
     }
@@ -128,25 +145,26 @@ impl ContactClients {
         // The response to a probe is sent to the client that sent the probe. This is no initial presence (4.3.3, 2).
         let mut is_new = presence.to().is_none_or(Jid::is_bare);
         let mut served = NotifyInterests::default();
-        if let Some(known) = self.find(from) {
-            known.is_suspect = false;
-            if *known.name == *name {
-                return false;
-            }
+        match self.find(from) {
+            // It has missed the notifications of the outage, and may have logged in again meanwhile.
+            Some(known) if known.is_suspect => is_new = true,
+            Some(known) if *known.name == *name => return false,
             // It gets the last items of the nodes that it adds.
-            is_new = known.is_new || known.interests.is_some();
-            served = match &known.interests {
-                Some(interests) if !known.is_new => interests.clone(),
-                _ => known.served.clone(),
-            };
+            Some(known) => {
+                is_new = known.is_new || known.interests.is_some();
+                served = match &known.interests {
+                    Some(interests) if !known.is_new => interests.clone(),
+                    _ => known.served.clone(),
+                };
+            }
+            None => {}
         }
         self.forget(from);
-        let Some(contacts) = &mut self.contacts else { return false };
         let contact = from.to_bare();
-        if contacts.len() >= CONTACTS_MAX && !contacts.contains_key(&contact) {
+        if self.contacts.len() >= CONTACTS_MAX && !self.contacts.contains_key(&contact) {
             return false;
         }
-        let clients = contacts.entry(contact).or_default();
+        let clients = self.contacts.entry(contact).or_default();
         if clients.len() < CLIENTS_MAX {
             let jid = from.clone();
             let name = name.into();
@@ -167,19 +185,18 @@ impl ContactClients {
     /// Forgets a client that is unavailable or has changed. A bare JID stands for all clients of the contact.
     fn forget(&mut self, from: &Jid) {
         self.requests.retain(|request| request.client != *from);
-        let Some(contacts) = &mut self.contacts else { return };
         let contact = from.to_bare();
-        if let Some(clients) = contacts.get_mut(&contact) {
+        if let Some(clients) = self.contacts.get_mut(&contact) {
             clients.retain(|client| client.jid != *from && !from.is_bare());
             if clients.is_empty() {
-                contacts.remove(&contact);
+                self.contacts.remove(&contact);
             }
         }
     }
 
     /// Sets a deadline for a contact's suspect clients, if it has any and no deadline yet. Returns whether it set one.
     fn set_suspect_deadline(&mut self, now: Now, contact: &BareJid) -> bool {
-        let clients = self.contacts.as_ref().and_then(|contacts| contacts.get(contact));
+        let clients = self.contacts.get(contact);
         let is_due = clients.is_some_and(|clients| clients.iter().any(|client| client.is_suspect))
             && !self.suspect_deadlines.iter().any(|(_, other)| other == contact);
         if is_due {
@@ -190,7 +207,7 @@ impl ContactClients {
 
     /// Clients whose interests are not known.
     fn unknown(&self) -> Vec<Jid> {
-        let clients = self.contacts.iter().flat_map(BTreeMap::values).flatten();
+        let clients = self.contacts.values().flatten();
         clients.filter(|client| client.interests.is_none()).map(|client| client.jid.clone()).collect()
     }
 }
@@ -199,7 +216,7 @@ impl PepView<'_> {
     /// Handles presence of a contact. If it is on another server, the account finds out what the client wants.
     pub(crate) fn on_contact_presence(&mut self, presence: &Stanza) {
         let now = self.now;
-        if self.contact_clients.contacts.is_none() {
+        if !self.contact_clients.is_complete && self.usage.nodes == 0 {
             return;
         }
         let Some(from) = presence.from() else { return };
@@ -312,8 +329,7 @@ impl PepView<'_> {
     /// A contact on another server was allowed to see the account's presence. Its clients get the last items, too
     /// (XEP-0163 4.3.4).
     pub(crate) fn send_last_to_contact(&mut self, contact: &BareJid) {
-        let contacts = self.contact_clients.contacts.as_mut();
-        let Some(clients) = contacts.and_then(|contacts| contacts.get_mut(contact)) else { return };
+        let Some(clients) = self.contact_clients.contacts.get_mut(contact) else { return };
         for client in clients.iter_mut() {
             client.is_new = true;
             client.served = NotifyInterests::default();

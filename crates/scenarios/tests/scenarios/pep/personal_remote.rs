@@ -1,8 +1,9 @@
 //! XEP-0163 4.3: notifications for contacts on other servers. Their clients get only what they have asked for.
 
 use super::personal_nodes::{JULIET, publish};
-use stentor_engine::{CommandReply, EntityCommand};
+use stentor_engine::{CommandReply, EntityCommand, PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_scenarios::{Scenario, bare};
+use stentor_xmpp::StanzaCondition;
 
 const TUNE: &str = "http://jabber.org/protocol/tune";
 const ORCHARD: &str = "romeo@there.example/orchard";
@@ -15,6 +16,11 @@ const HASH: &str = "I/+FzoHNHl/1dVOZ3b6Y/dFPtVk=";
 
 /// Juliet is online, and these people on another server are her contacts.
 fn new_scenario(contacts: &[String]) -> Scenario {
+    connected(contacts).0
+}
+
+/// Like [`new_scenario`]. Also returns the connection to the contacts' server.
+fn connected(contacts: &[String]) -> (Scenario, PeerConnectionId) {
     let mut scenario = Scenario::federated(&[]);
     scenario.account("juliet@a.example");
     for contact in contacts {
@@ -22,9 +28,9 @@ fn new_scenario(contacts: &[String]) -> Scenario {
         assert_eq!(scenario.command(JULIET, contact), CommandReply::Done);
     }
     scenario.come_online(&[JULIET]);
-    scenario.reaches("there.example");
+    let link = scenario.reaches("there.example");
     scenario.sent_to_remote();
-    scenario
+    (scenario, link)
 }
 
 fn presence(from: &str, to: &str, hash: &str) -> String {
@@ -114,6 +120,87 @@ fn last_item_goes_to_a_new_remote_client() {
     let again = presence(ORCHARD, "juliet@a.example", HASH).replace("<c ", "<show>away</show><c ");
     scenario.arrives(&again);
     assert_eq!(scenario.sent_to_remote(), Vec::<String>::new(), "a later presence brings nothing");
+}
+
+/// Juliet has published a tune, and Romeo was notified.
+fn with_tune() -> Scenario {
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+    scenario
+}
+
+#[track_caller]
+fn assert_last_tune_is_sent(scenario: &mut Scenario, client: &str) {
+    let [last] = scenario.sent_to_remote().try_into().unwrap();
+    assert!(
+        last.contains(&format!("to='{client}'")) && last.contains(&format!("<items node='{TUNE}'>")),
+        "{last}"
+    );
+}
+
+/// 4.3.4: only the subscriber's presence matters.
+#[test]
+fn last_item_goes_to_a_new_remote_client_while_the_owner_is_offline() {
+    let mut scenario = with_tune();
+    scenario.closes(JULIET);
+    scenario.sent_to_remote();
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    let [request] = caps_requests(&mut scenario).try_into().unwrap();
+    responds(&mut scenario, &request, INFO);
+    assert_last_tune_is_sent(&mut scenario, ORCHARD);
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    assert_eq!(scenario.sent_to_remote(), [""; 0], "a later presence brings nothing");
+    scenario.arrives(&format!("<presence from='{ORCHARD}' to='juliet@a.example' type='unavailable'/>"));
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    assert_last_tune_is_sent(&mut scenario, ORCHARD);
+    // Romeo may have further clients, which were online before.
+    scenario.connects(JULIET);
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+    scenario.sends(JULIET, "<presence/>");
+    scenario.sent_to_remote();
+    notified(&mut scenario, TUNE, &["romeo@there.example"]);
+}
+
+#[test]
+fn owner_comes_and_goes_while_a_remote_client_is_asked_for_its_interests() {
+    let mut scenario = with_tune();
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    let [request] = caps_requests(&mut scenario).try_into().unwrap();
+    scenario.closes(JULIET);
+    scenario.come_online(&[JULIET]);
+    scenario.sent_to_remote();
+    responds(&mut scenario, &request, INFO);
+    assert_last_tune_is_sent(&mut scenario, ORCHARD);
+}
+
+/// Notifications are not queued during an outage.
+#[test]
+fn known_remote_client_gets_the_last_item_after_an_outage() {
+    let (mut scenario, link) = connected(&["romeo@there.example".into()]);
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    let [request] = caps_requests(&mut scenario).try_into().unwrap();
+    responds(&mut scenario, &request, INFO);
+    let failure = PeerDisconnect::Failed(StanzaCondition::RemoteServerTimeout.into());
+    scenario.peer_event("there.example", PeerEvent::Disconnected(link, failure));
+    notified(&mut scenario, TUNE, &[]);
+    scenario.advance_time(3);
+    scenario.reaches("there.example");
+    scenario.advance_time(10);
+    let sent = scenario.sent_to_remote().concat();
+    assert!(sent.contains("type='probe'") && !sent.contains(TUNE), "{sent}");
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    assert_last_tune_is_sent(&mut scenario, ORCHARD);
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    assert_eq!(scenario.sent_to_remote(), [""; 0]);
+}
+
+#[test]
+fn offline_account_without_nodes_asks_for_no_interests() {
+    let mut scenario = new_scenario(&["romeo@there.example".into()]);
+    scenario.closes(JULIET);
+    scenario.sent_to_remote();
+    scenario.arrives(&presence(ORCHARD, "juliet@a.example", HASH));
+    assert_eq!(caps_requests(&mut scenario), []);
 }
 
 #[test]
