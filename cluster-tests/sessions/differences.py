@@ -126,3 +126,10 @@ OTHER = [
 ]
 
 DIFFERENCES = REQUIRED_BY_SPECIFICATIONS + REQUIRED_BY_SECURITY_RULES + REQUIRED_BY_EARLIER_RELEASES + OTHER
+
+# The complaints of federated.py that only Stentor's users have. Their `lines` are patterns for complaints.
+FEDERATED_DIFFERENCES = [
+    Difference("A room keeps the occupants of another server through a short outage or a restart, so that they miss "
+               "nothing. One whose leave was lost stays until that server returns an error for a message.",
+               r"shows BOB/desk in the near room, who left it during "),
+]

@@ -24,7 +24,7 @@ def authority(folder):
     openssl("req", "-x509", *curve, "-days", 30, "-subj", "/CN=compare", "-keyout", key, "-out", trusted)
     for domain in [DOMAIN, THEIRS]:
         request, names = folder / f"{domain}.csr", folder / f"{domain}.names"
-        names.write_text(f"subjectAltName=DNS:{domain}\nextendedKeyUsage=serverAuth,clientAuth\n")
+        names.write_text(f"subjectAltName=DNS:{domain},DNS:*.{domain}\nextendedKeyUsage=serverAuth,clientAuth\n")
         openssl("req", *curve, "-subj", f"/CN={domain}", "-keyout", folder / f"{domain}.key", "-out", request)
         openssl("x509", "-req", "-in", request, "-CA", trusted, "-CAkey", key, "-CAcreateserial", "-days", 30,
                 "-extfile", names, "-out", folder / f"{domain}.pem")

@@ -231,7 +231,7 @@ class Ejabberd(Server):
             for number in range(count)
         )
         file = self.folder / "import.xml"
-        file.write_text(f"<?xml version='1.0'?>\n<server-data xmlns='urn:xmpp:pie:0'><host jid='{DOMAIN}'>\n"
+        file.write_text(f"<?xml version='1.0'?>\n<server-data xmlns='urn:xmpp:pie:0'><host jid='{self.domain}'>\n"
                         f"{users}</host></server-data>\n")
         call = f'io:format("import: ~p~n", [ejabberd_piefxis:import_file(<<"{file}">>)]), init:stop().'
         with self.running("-eval", call):
