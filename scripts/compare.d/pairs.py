@@ -77,10 +77,12 @@ class StentorPair(Pair, Stentor):
     name = "Stentor to Stentor"
 
     def configure(self):
+        routes = ", ".join(f'"{service}{self.peer.domain}" = "127.0.0.1:{self.peer.servers_port}"'
+                           for service in ["", "rooms.", "pubsub."])
         self.federation = (
             f'listen = ["127.0.0.1:{self.servers_port}"]\nlisten_tls = []\nauthorities = ["{self.authority}"]\n'
             f"private_addresses = true\nbytes_per_second_max = 1_000_000_000\n"
-            f'servers = {{ "{self.peer.domain}" = "127.0.0.1:{self.peer.servers_port}" }}'
+            f"servers = {{ {routes} }}"
         )
         super().configure()
 
