@@ -42,6 +42,7 @@ fn whitelisted(server: &CheckedServer) {
     let mut owner = user(server, "owner135@example.org");
     let mut outsider = user(server, "stranger135@example.org");
     server.allow_loaded("the part of the service that lists the owner's nodes");
+    server.allow_loaded("the node, if it has become idle before its deletion");
     for (service, own) in [("pubsub.example.org", "pubsub.example.org"), ("owner135@example.org", "")] {
         let config = form("node_config", &[("access_model", "whitelist")]);
         let create = format!(
