@@ -380,26 +380,19 @@ impl User {
         self.resources.get_mut(request.origin.client()?)
     }
 
-    /// The requests that wait for the store.
-    pub(crate) fn suspended_requests(&self) -> impl Iterator<Item = &Stanza> {
-        self.queries.iter().filter_map(|continuation| {
-            if let UserContinuation::Request(suspended) = continuation {
-                Some(&suspended.stanza)
-            } else {
-                None
-            }
-        })
+    /// The requests that wait for the store, and then those that wait for the lock.
+    pub(crate) fn waiting_requests(&self) -> impl Iterator<Item = (RequestOrigin, &Stanza)> {
+        let suspended = self.queries.iter().filter_map(|continuation| match continuation {
+            UserContinuation::Request(suspended) => Some((suspended.origin, &suspended.stanza)),
+            _ => None,
+        });
+        suspended.chain(self.pending_iqs.lock_queue.iter().map(|(origin, stanza, _)| (*origin, stanza)))
     }
 
     /// The requests of others that wait for the store or the lock, for the user that is loaded in the place of this one.
     /// Sessions hand over their own.
     pub(crate) fn pending_requests_of_others(&self) -> Vec<EntityEvent> {
-        let suspended = self.queries.iter().filter_map(|continuation| match continuation {
-            UserContinuation::Request(suspended) => Some((suspended.origin, &suspended.stanza)),
-            _ => None,
-        });
-        let queued = self.pending_iqs.lock_queue.iter().map(|(origin, stanza, _)| (*origin, stanza));
-        let of_others = suspended.chain(queued).filter(|(origin, _)| *origin == RequestOrigin::Other);
+        let of_others = self.waiting_requests().filter(|(origin, _)| *origin == RequestOrigin::Other);
         of_others.map(|(_, stanza)| EntityEvent::Relay(stanza.clone())).collect()
     }
 
@@ -431,8 +424,7 @@ impl User {
             let from = request.from().map_or("", Jid::bare);
             [self.jid.as_str(), self.jid.domain()].iter().position(|known| *known == from)
         };
-        let pending_iqs =
-            self.suspended_requests().chain(self.pending_iqs.lock_queue.iter().map(|(_, stanza, _)| stanza));
+        let pending_iqs = self.waiting_requests().map(|(_, stanza)| stanza);
         let own_sender = sender(stanza);
         let (count, bytes) = pending_iqs
             .filter(|other| sender(other) == own_sender)

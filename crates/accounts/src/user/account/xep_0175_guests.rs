@@ -49,7 +49,7 @@ impl User {
         if is_abandoned
             && self.account.is_some()
             && is_guest(&self.jid)
-            && self.suspended_requests().next().is_none()
+            && self.waiting_requests().next().is_none()
         {
             self.remove_for(now, None, effects);
         }
