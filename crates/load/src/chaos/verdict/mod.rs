@@ -273,10 +273,15 @@ impl CheckFindings {
                 None => true,
             };
             if is_new_kind && result.examples.len() < EXAMPLES_MAX {
-                let overtaken = number.and_then(|number| self.overtaken.get(&number));
-                let traced =
-                    overtaken.filter(|_| check == InvariantCheck::OutOfOrder).into_iter().chain(number);
-                let life = traced.flat_map(|number| trace::message_trace(history, *number)).collect();
+                let mut life = Vec::new();
+                if let Some(number) = number {
+                    if check == InvariantCheck::OutOfOrder
+                        && let Some(earlier) = self.overtaken.get(number)
+                    {
+                        life.extend(trace::message_trace(history, *earlier));
+                    }
+                    life.extend(trace::message_trace(history, *number));
+                }
                 result.examples.push(InvariantViolation { what: what.clone(), life });
             }
         }
