@@ -48,7 +48,7 @@ impl From<&Error> for DatabaseError {
     }
 }
 
-/// What an operator must change if connections do not keep their sessions.
+/// The advice for an operator whose connections do not keep their sessions.
 pub(super) const SESSION_POOLING_ADVICE: &str = "a connection pooler in front of the database must use session pooling (in PgBouncer, pool_mode = session)";
 
 fn from_sql_state(code: &SqlState, reason: String) -> DatabaseError {

@@ -18,7 +18,7 @@ pub(super) enum App {
     Snikket,
 }
 
-/// What becomes of the stream when the app is in the background.
+/// The state of the stream while the app is in the background.
 pub(super) enum BackgroundStream {
     /// The connection stays, but Android lets the app read nothing until a push arrives.
     Frozen,

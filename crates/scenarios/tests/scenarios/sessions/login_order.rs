@@ -32,7 +32,7 @@ enum DeviceStep {
     /// The next of: a login or a resumption, the first presence, the request for carbons, an acknowledgement.
     Continue,
     Read,
-    /// What the device has not read is lost.
+    /// The connection breaks, and the unread stanzas are lost.
     LoseConnection,
     /// The same, without the server's notice.
     Vanish,
