@@ -34,6 +34,13 @@ pub fn fold_for_search(text: &str) -> String {
     folded
 }
 
+/// Folds the text of a message, or the words that are searched in one. Unlike [`fold_for_search`], whose results are
+/// stored in the index of names, it also ignores the dots of the Cyrillic ё, which most writers leave out.
+pub(super) fn fold_message_text(text: &str) -> String {
+    let folded = fold_for_search(text);
+    if folded.contains('ё') { folded.replace('ё', "е") } else { folded }
+}
+
 /// Folds a part of a text. `follows_arabic`: an Arabic letter precedes the part, so marks at its start are optional.
 fn fold_characters(text: &str, follows_arabic: bool) -> String {
     if text.is_ascii() {

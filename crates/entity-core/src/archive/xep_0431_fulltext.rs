@@ -1,6 +1,6 @@
 //! XEP-0431 Full Text Search in MAM, version 0.2.0. There is no index: a request reads a bounded part of one archive.
 
-use super::fold_for_search;
+use super::folding::fold_message_text;
 use crate::stanza::notification_filter::has_substitute_body;
 use stentor_engine::{LogRow, StoreQuery};
 use stentor_xmpp::{Stanza, ns};
@@ -32,7 +32,7 @@ impl FullTextFilter {
     /// The text has too many words.
     pub fn parse(text: &str) -> Result<Self, String> {
         let words: Vec<_> =
-            fold_for_search(text).split_whitespace().take(WORDS_MAX + 1).map(Into::into).collect();
+            fold_message_text(text).split_whitespace().take(WORDS_MAX + 1).map(Into::into).collect();
         match words.len() > WORDS_MAX {
             true => Err(format!("A search can have at most {WORDS_MAX} words.")),
             false => Ok(Self { words, ..Self::default() }),
@@ -66,7 +66,7 @@ impl FullTextFilter {
     }
 
     fn matches_text(&self, text: &str) -> bool {
-        let text = fold_for_search(text);
+        let text = fold_message_text(text);
         self.words.iter().all(|word| text.contains(word))
     }
 
@@ -114,6 +114,10 @@ mod tests {
             ("hello moon", "<body>Hello, world!</body>", false),
             ("strasse", "<body>Die Straße</body>", true),
             ("привет", "<body>ПРИВЕТ</body>", true),
+            ("елка", "<body>Это Ёлка</body>", true),
+            ("ёлка", "<body>елка</body>", true),
+            ("елка", "<body>е\u{308}лка</body>", true),
+            ("мои", "<body>мой</body>", false),
             ("ΟΔΟΣ", "<body>οδος</body>", true),
             ("café", "<body>cafe\u{301}</body>", true),
             ("東京", "<body>明日東京へ行く</body>", true),
