@@ -25,6 +25,26 @@ use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaCondition, StanzaError, S
 const CLAIMS_RECORD: &str = "claims";
 /// The maximum size of the claims. They are sent in the request to enter a room.
 const CLAIMS_BYTES_MAX: usize = 8 * 1024;
+/// The claims that describe one token or one login, and not the person: the times and ids of JWT and OpenID Connect,
+/// and those that Keycloak, Microsoft Entra and Amazon Cognito add.
+const TOKEN_CLAIMS: [&str; 16] = [
+    "exp",
+    "iat",
+    "nbf",
+    "jti",
+    "auth_time",
+    "nonce",
+    "sid",
+    "at_hash",
+    "c_hash",
+    "s_hash",
+    "session_state",
+    "uti",
+    "rh",
+    "aio",
+    "origin_jti",
+    "event_id",
+];
 
 /// The namespaces of elements that accompany a notification or an archive's result, and have no content for the person.
 const ENVELOPE_NAMESPACES: [&str; 5] = [
@@ -34,6 +54,14 @@ const ENVELOPE_NAMESPACES: [&str; 5] = [
     "http://jabber.org/protocol/shim",
     "http://jabber.org/protocol/address",
 ];
+
+/// Removes the claims that differ at each login, so that they cause no new check of the account's rooms.
+fn without_token_claims(mut claims: Value) -> Value {
+    if let Value::Object(claims) = &mut claims {
+        claims.retain(|name, _| !TOKEN_CLAIMS.contains(&name.as_str()));
+    }
+    claims
+}
 
 /// True for a node's notification or an archive's result, without anything else. No client can send one, since its
 /// server stamps its stanzas with a full address.
@@ -372,8 +400,10 @@ impl<'a> AccountScriptsView<'a> {
         if self.claims != claims {
             // In a list, since a claim `v` would pass for the record's version.
             self.out.put(STATE, CLAIMS_RECORD, stored::encode(&[&claims]));
-            self.claims = claims;
-            self.recheck_subscriptions();
+            let previous = std::mem::replace(&mut self.claims, claims);
+            if without_token_claims(previous) != without_token_claims(self.claims.clone()) {
+                self.recheck_subscriptions();
+            }
         }
         Ok(HandlerResponse::Empty)
     }

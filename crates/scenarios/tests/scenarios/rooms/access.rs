@@ -289,6 +289,26 @@ fn changed_claims_end_a_subscription_and_refuse_a_new_nickname() {
     scenario.assert_received(C, &["<presence …type='error'>…<forbidden …"]);
 }
 
+/// The script reads `exp` only to show whether the room asks it.
+#[test]
+fn token_that_differs_only_in_times_and_ids_causes_no_check() {
+    let mut scenario = new_scenario();
+    scenario.installs_script(ScriptHook::RoomEnter, |call| {
+        let is_renewed = call.context["claims"]["exp"] == 2;
+        Ok(if is_renewed { json!({ "refuse": "No.", "condition": "forbidden" }) } else { Value::Null })
+    });
+    let logs_in = |scenario: &mut Scenario, claims: Value| {
+        scenario.command(CAROL, EntityCommand::Request(LoginClaims { json: claims.to_string() }.to_iq()));
+    };
+    logs_in(&mut scenario, json!({ "plan": "gold", "exp": 1, "jti": "a" }));
+    scenario.sends(C, &request("nick='carol'", &["messages"]));
+    scenario.clear();
+    logs_in(&mut scenario, json!({ "plan": "gold", "exp": 2, "iat": 1, "jti": "b" }));
+    scenario.assert_received(C, &[]);
+    logs_in(&mut scenario, json!({ "plan": "free", "exp": 2, "iat": 1, "jti": "b" }));
+    scenario.assert_received(C, &["…<unsubscribe …"]);
+}
+
 /// The message is the room's first event under the script. Carol has the claim, and Bob has not.
 #[test]
 fn message_waits_until_a_changed_script_has_decided_about_subscribers() {
