@@ -276,39 +276,14 @@ impl Ban {
         Ok(())
     }
 
-    /// Removes the spammer's messages from an account or a room. Only entities that know the sender are loaded.
+    /// Removes the spammer's messages from an account or a room, and destroys the room if the ban asks for that.
     async fn purge_entity(
         &self,
         context: &AdminContext,
         caller: &Caller,
         owner: &EntityKey,
     ) -> OperationResult<PurgeResult> {
-        let mut all = PurgeResult::default();
-        if !may_have_spam(context, owner, &self.jid).await? {
-            return Ok(all);
-        }
-        loop {
-            let sender = self.jid.to_string();
-            let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
-            let purge_command = PurgeCommand {
-                sender,
-                since: self.since(),
-                before: all.next,
-                retractions,
-                is_dry: self.dry_run,
-            };
-            let Some(batch) =
-                context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
-            else {
-                return Ok(all);
-            };
-            let waiting = all.waiting + batch.waiting;
-            let archived = all.archived + batch.archived;
-            all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
-            if all.next.is_none() {
-                break;
-            }
-        }
+        let all = purge_messages(context, owner, &self.jid, self.since(), self.dry_run).await?;
         if all.is_sole_owner && self.destroy_rooms && !self.dry_run {
             match (rooms::Destroy { room: RoomJid(owner.jid().clone()), reason: None })
                 .run(context, caller)
@@ -320,6 +295,36 @@ impl Ban {
             }
         }
         Ok(all)
+    }
+}
+
+/// Removes a sender's messages since this time from an account or a room. Only entities that know the sender are loaded.
+pub(super) async fn purge_messages(
+    context: &AdminContext,
+    owner: &EntityKey,
+    sender: &BareJid,
+    since: u64,
+    is_dry: bool,
+) -> OperationResult<PurgeResult> {
+    let mut all = PurgeResult::default();
+    if !may_have_spam(context, owner, sender).await? {
+        return Ok(all);
+    }
+    loop {
+        let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
+        let purge_command =
+            PurgeCommand { sender: sender.to_string(), since, before: all.next, retractions, is_dry };
+        let Some(batch) = context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
+        else {
+            // The room has ended, so it has no owner any more.
+            return Ok(PurgeResult { is_sole_owner: false, ..all });
+        };
+        let waiting = all.waiting + batch.waiting;
+        let archived = all.archived + batch.archived;
+        all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
+        if all.next.is_none() {
+            return Ok(all);
+        }
     }
 }
 

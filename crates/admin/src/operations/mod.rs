@@ -36,6 +36,7 @@ pub mod push;
 pub mod push_apps;
 pub mod reports;
 pub mod room_defaults;
+mod room_purge;
 pub mod room_settings;
 pub mod rooms;
 pub mod s2s;

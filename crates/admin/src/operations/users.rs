@@ -228,6 +228,10 @@ pub struct Remove {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
+    /// Also remove the messages that the account has written in this server's rooms
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub room_messages: bool,
 }
 
 impl Operation for Remove {
@@ -237,7 +241,7 @@ impl Operation for Remove {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid)
+        OperationTarget::account(&self.jid).detail(self.room_messages.then(|| "room messages".to_owned()))
     }
 
     /// With a long archive, the removal can outlast the request timeout. In that case, this requests the state of the
@@ -253,6 +257,9 @@ impl Operation for Remove {
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), self.force)
             .await?;
+        if self.room_messages {
+            super::room_purge::remove_room_messages(context, caller, jid).await?;
+        }
         let key = EntityKey::User(self.jid.0.clone());
         let mut command = EntityCommand::RemoveAccount;
         let mut is_in_flight = false;

@@ -202,7 +202,7 @@ impl<'a> AccountOwnerRequest<'a> {
                 if let Some(refusal) = self.deletion_refusal().await? {
                     return Ok(Err(refusal));
                 }
-                self.call(users::Remove { jid, force: false }).await?;
+                self.call(users::Remove { jid, force: false, room_messages: false }).await?;
                 let page =
                     self.layout.page(StatusCode::OK, &self.layout.language.text("account-deleted"), "");
                 return Ok(Ok(with_login(page, "")));

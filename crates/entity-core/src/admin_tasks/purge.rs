@@ -100,6 +100,11 @@ pub fn probe_queries(owner: &EntityKey, sender: &BareJid, hosts: &Hosts) -> Vec<
         let first =
             StoreQuery::RecordsBetween { collection: OCCUPANTS, after, before, is_backward: false, limit: 1 };
         queries.push(first);
+        // A room has no record of the authors of imported messages, nor of the earliest of very many senders.
+        let contact = Some(contact(&sender.to_jid()));
+        let after = LogId(0);
+        let before = LogId::END;
+        queries.push(StoreQuery::LogBetween { contact, after, before, is_backward: true, limit: 1 });
     } else {
         queries.push(record(ROSTER, sender.as_str()));
     }

@@ -8,6 +8,7 @@ mod generated_clients;
 mod history;
 mod limits;
 mod nodes;
+mod removal;
 mod rights;
 mod sending;
 mod standard;
