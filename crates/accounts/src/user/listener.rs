@@ -125,6 +125,8 @@ pub(crate) type RoomSubscriptions = BTreeMap<Box<str>, RoomSubscription>;
 pub(crate) struct WakeableClient<'a> {
     pub client: &'a str,
     pub service: &'a str,
+    /// When it was registered, in milliseconds since 1970 UTC.
+    pub since: u64,
     /// True if the service has refused for so long that the stream does not wait for the client.
     pub is_disabled: bool,
     /// When it was woken, in milliseconds since 1970 UTC. `None` if it has come back since.

@@ -3,10 +3,10 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::protocol::accounts::{DeviceInfo, ListDevices, RemoveDevice};
+use stentor_entity_core::protocol::accounts::{DeviceInfo, ListDevices, RESOURCE_ID_PREFIX, RemoveDevice};
 use stentor_xmpp::BareJid;
 
-use super::sessions;
+use super::{push, sessions};
 use crate::cli::{duration, table};
 use crate::inputs::AccountJid;
 use crate::{
@@ -28,7 +28,8 @@ pub struct List {
 /// A device: an installation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeviceEntry {
-    /// The id that the device chose. `null` for a connected client that does not identify its installation.
+    /// The id that the device chose. A client that does not identify its installation has `/` and its resource if it
+    /// gets push notifications, and otherwise `null`.
     pub id: Option<String>,
     /// The name of the program.
     pub software: Option<String>,
@@ -38,6 +39,9 @@ pub struct DeviceEntry {
     pub has_token: bool,
     /// The device's resources that are connected, or can resume their streams.
     pub sessions: Vec<String>,
+    /// The device's resources that get push notifications.
+    #[serde(default)]
+    pub push_resources: Vec<String>,
     /// Seconds since the device first logged in.
     pub age_seconds: u64,
     /// Seconds since the device last logged in.
@@ -61,7 +65,10 @@ impl Operation for List {
             let age_seconds = AdminContext::now().saturating_sub(session.since) / 1_000;
             match devices.iter_mut().find(|(_, resources)| resources.contains(&name)) {
                 Some((device, _)) => device.sessions.push(name),
-                None => devices.push((unidentified_device(name, age_seconds), DeviceResources::default())),
+                None => {
+                    let device = DeviceEntry { sessions: vec![name], ..unidentified_device(age_seconds) };
+                    devices.push((device, DeviceResources::default()));
+                }
             }
         }
         Ok(devices.into_iter().map(|(device, _)| device).collect())
@@ -69,13 +76,16 @@ impl Operation for List {
 
     fn format_output(&self, devices: &Self::Output) -> Vec<String> {
         let rows: Vec<_> = devices.iter().map(row).collect();
-        table(&["ID", "PROGRAM", "DEVICE", "TOKEN", "LAST LOGIN", "CONNECTED AS"], &rows)
+        table(&["ID", "PROGRAM", "DEVICE", "TOKEN", "LAST LOGIN", "CONNECTED AS", "PUSH"], &rows)
     }
 }
 
 fn row(device: &DeviceEntry) -> Vec<String> {
     let text = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-    let id = device.id.as_ref().map(|id| id.chars().take(ID_CHARS).collect());
+    let shown = |id: &String| {
+        if id.starts_with(RESOURCE_ID_PREFIX) { id.clone() } else { id.chars().take(ID_CHARS).collect() }
+    };
+    let id = device.id.as_ref().map(shown);
     vec![
         text(&id),
         text(&device.software),
@@ -83,10 +93,11 @@ fn row(device: &DeviceEntry) -> Vec<String> {
         if device.has_token { "yes" } else { "no" }.to_owned(),
         format!("{} ago", duration(device.seen_seconds)),
         if device.sessions.is_empty() { "-".to_owned() } else { device.sessions.join(", ") },
+        if device.push_resources.is_empty() { "no" } else { "yes" }.to_owned(),
     ]
 }
 
-/// Revoke a device's access: close its sessions, and require the password for its next login
+/// Revoke a device's access: close its sessions, end its push notifications, and require the password for its next login
 ///
 /// Whoever has the device may also know the password. Change the password with `stentor user passwd`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -134,12 +145,14 @@ impl Operation for Remove {
     }
 }
 
-/// The ids that a typed text can mean. Devices choose their ids, so a whole id may also be the beginning of another.
+/// The ids that a typed text can mean. Devices choose their ids, so a whole id may also be the beginning of another. An
+/// id with a resource is shown whole, and is not abbreviated: a retry for `/phone` must not remove `/phone2`.
 fn matching_ids<'a>(ids: impl Iterator<Item = &'a str>, typed: &str) -> Vec<&'a str> {
     if typed.is_empty() {
         return Vec::new();
     }
-    let matches: Vec<&str> = ids.filter(|id| id.starts_with(typed)).collect();
+    let is_meant = |id: &&str| *id == typed || id.starts_with(typed) && !id.starts_with(RESOURCE_ID_PREFIX);
+    let matches: Vec<&str> = ids.filter(is_meant).collect();
     match matches.iter().copied().find(|id| *id == typed) {
         Some(whole) => vec![whole],
         None => matches,
@@ -151,14 +164,15 @@ pub(super) fn age(at: u64) -> u64 {
     AdminContext::now().saturating_sub(at) / 1_000
 }
 
-/// A connected client that has not identified its installation.
-fn unidentified_device(resource: String, age_seconds: u64) -> DeviceEntry {
+/// A client that has not identified its installation.
+fn unidentified_device(age_seconds: u64) -> DeviceEntry {
     DeviceEntry {
         id: None,
         software: None,
         device: None,
         has_token: false,
-        sessions: vec![resource],
+        sessions: Vec::new(),
+        push_resources: Vec::new(),
         age_seconds,
         seen_seconds: age_seconds,
     }
@@ -180,8 +194,31 @@ impl DeviceResources {
     }
 }
 
-/// Devices that identify themselves, each with its resources.
+/// The devices that have an id, each with its resources: those that identify themselves, and those that get push
+/// notifications.
 async fn known(
+    context: &AdminContext,
+    jid: &BareJid,
+) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
+    let mut devices = installations(context, jid).await?;
+    for push::PushEntry { resource, age_seconds, .. } in push::registrations(context, jid).await? {
+        match devices.iter_mut().find(|(_, resources)| resources.contains(&resource)) {
+            // A client has a second registration for calls.
+            Some((device, _)) if device.push_resources.contains(&resource) => {}
+            Some((device, _)) => device.push_resources.push(resource),
+            None => {
+                let id = Some(format!("{RESOURCE_ID_PREFIX}{resource}"));
+                let push_resources = vec![resource.clone()];
+                let device = DeviceEntry { id, push_resources, ..unidentified_device(age_seconds) };
+                devices.push((device, DeviceResources { suffix: String::new(), chosen: vec![resource] }));
+            }
+        }
+    }
+    Ok(devices)
+}
+
+/// Devices that identify themselves, each with its resources.
+async fn installations(
     context: &AdminContext,
     jid: &BareJid,
 ) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
@@ -192,6 +229,7 @@ async fn known(
             device: device.map(Into::into),
             has_token: token_ends.is_some(),
             sessions: Vec::new(),
+            push_resources: Vec::new(),
             age_seconds: age(since),
             seen_seconds: age(seen),
         };
@@ -212,10 +250,12 @@ mod tests {
 
     #[test]
     fn whole_id_names_one_device() {
-        let matching = |typed: &str| matching_ids(["phone", "phone2", "laptop"].into_iter(), typed);
+        let matching =
+            |typed: &str| matching_ids(["phone", "phone2", "laptop", "/tablet"].into_iter(), typed);
         assert_eq!(matching("phone"), ["phone"]);
         assert_eq!(matching("ph"), ["phone", "phone2"]);
         assert_eq!(matching("l"), ["laptop"]);
-        assert!(matching("").is_empty());
+        assert_eq!(matching("/tablet"), ["/tablet"]);
+        assert!(matching("").is_empty() && matching("/tab").is_empty());
     }
 }

@@ -34,6 +34,7 @@ pub mod process;
 pub mod profiles;
 pub mod push;
 pub mod push_apps;
+pub mod push_registration;
 pub mod reports;
 pub mod room_defaults;
 mod room_purge;
@@ -165,6 +166,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<webhooks::List>(),
     OperationEntry::new::<webhooks::Test>(),
     OperationEntry::new::<push_apps::List>(),
+    OperationEntry::new::<push_registration::Register>(),
     OperationEntry::new::<push_apps::Test>(),
     OperationEntry::new::<components::List>(),
     OperationEntry::new::<scripts::List>(),
@@ -235,7 +237,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("stanza", "Send any message or request without a client"),
     ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and test them"),
-    ("push", "List your own apps, and test their push notifications"),
+    ("push", "List your own apps, register devices, and test their push notifications"),
     ("component", "Show the state of bridges and other components"),
     ("token", "Create, list and delete the tokens of the HTTP API"),
     ("admin", "Grant and revoke administrator roles"),

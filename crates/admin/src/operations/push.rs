@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
 use stentor_xml::{ElementBuilder, ElementRef};
-use stentor_xmpp::{IqType, Jid, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
 use super::devices::age;
 use super::{s2s, server};
@@ -58,9 +58,7 @@ impl Operation for Check {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let query = ElementBuilder::new("clients", ns::PUSH).build();
-        let list = context.send_iq(EntityKey::User(self.jid.0), IqType::Get, &query).await?;
-        Ok(list.iter().flat_map(|list| list.children()).map(push).collect())
+        registrations(context, &self.jid).await
     }
 
     fn format_output(&self, clients: &Self::Output) -> Vec<String> {
@@ -91,6 +89,16 @@ impl Operation for Check {
         let fault = checked().find_map(|(push, why)| Some(format!("{}: {}", push.resource, why.as_ref()?)));
         fault.map_or(Ok(()), |why| Err(CliError::new(ControlErrorKind::Refused, why)))
     }
+}
+
+/// The push registrations of an account.
+pub(super) async fn registrations(
+    context: &AdminContext,
+    account: &BareJid,
+) -> OperationResult<Vec<PushEntry>> {
+    let query = ElementBuilder::new("clients", ns::PUSH).build();
+    let list = context.send_iq(EntityKey::User(account.clone()), IqType::Get, &query).await?;
+    Ok(list.iter().flat_map(|list| list.children()).map(push).collect())
 }
 
 fn push(item: ElementRef<'_>) -> PushEntry {

@@ -4,6 +4,9 @@ use super::{ChildElements, FlagAttribute, TextContent};
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
+/// This and a resource is the id of a device that has not identified its installation.
+pub const RESOURCE_ID_PREFIX: char = '/';
+
 elements! { "urn:stentor:clients:1";
     /// An installation of a client has logged in (XEP-0388 2.3).
     DeviceLogin = "login" -> DeviceLoginResponse {
@@ -45,7 +48,7 @@ elements! { "urn:stentor:clients:1";
     }
     /// A resource whose name an installation has chosen.
     ChosenResource = "bound" { resource: String }
-    /// Removes an installation, with its tokens, sessions and push registrations.
+    /// Removes an installation, with its tokens, sessions and push registrations. See also [`RESOURCE_ID_PREFIX`].
     RemoveDevice = "remove" -> () { id: String }
     /// Disables the account.
     DisableAccount = "disable" -> () { reason: Option<String> }

@@ -1,7 +1,9 @@
 //! Elements between an account and the rest of the server, about the configured push apps.
 
+use super::ChildElements;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use stentor_xml::Element;
 
 const NS: &str = "urn:stentor:push:1";
 
@@ -153,6 +155,8 @@ as_json! { NS;
 }
 
 elements! { NS;
+    /// An operator registers a device, as the client with this resource would by `enable`. It needs format level 5.
+    RegisterPushDevice = "register" -> () { resource: String, enable: Option<Element> = ChildElements }
     /// A reliable message from an account to the host that stores the devices: it claims the device with this hash.
     ClaimPushDevice = "claim" { device: String, since: u64 }
     /// A reliable message from an account to the host that stores the devices: this device is no longer the account's.

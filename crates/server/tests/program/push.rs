@@ -85,6 +85,21 @@ fn romeo_writes(server: &CheckedServer, text: &str) {
 
 #[test]
 #[ignore = "needs OpenSSL"]
+fn backend_replaces_a_lost_phone() {
+    let (server, google) = with_fcm();
+    respond_with(&google, 200, "");
+    assert_output(&server, &format!("device list {JULIET}"), 0, "/phone");
+    assert_output(&server, &format!("device remove {JULIET} /phone"), 0, "");
+    assert_output(&server, &format!("push register {JULIET} app new-token"), 0, "registered as /push-");
+    romeo_writes(&server, "hello");
+    wait_for("the notification", || !notifications(&google).is_empty());
+    let sent = notifications(&google).remove(0);
+    assert_eq!([&sent["token"], &sent["data"]["last-message-body"]], ["new-token", "hello"]);
+    assert_eq!(server.run_json(&["check", "push", JULIET]).as_array().unwrap().len(), 1);
+}
+
+#[test]
+#[ignore = "needs OpenSSL"]
 fn notification_has_the_message_within_the_size_limit() {
     let (server, google) = with_fcm();
     respond_with(&google, 200, "");

@@ -148,7 +148,10 @@ impl AccountListener for PushListener {
             (IqTarget::Operator, ns::PUSH) => {
                 Some(Ok(HandlerResponse::Payload(account.report(account.clients()))))
             }
-            (IqTarget::Operator, PushResponse::NAMESPACE) => Some(respond_with(&account.all_registered())),
+            (IqTarget::Operator, PushResponse::NAMESPACE) => Some(match request.decode() {
+                Ok(registration) => xep_0357_push::register_for_operator(account, registration),
+                Err(_) => respond_with(&account.all_registered()),
+            }),
             _ => None,
         }
     }
@@ -195,6 +198,7 @@ impl AccountListener for PushListener {
         let described = self.clients.iter().map(|client| WakeableClient {
             client: &client.resource,
             service: &client.service,
+            since: client.since,
             is_disabled: client.is_off,
             woken_at: client.woken,
             last_error: client.answer.as_ref().and_then(|(_, error)| error.as_deref()),

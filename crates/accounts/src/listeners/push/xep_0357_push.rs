@@ -15,7 +15,7 @@ use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, Re
 use serde::{Deserialize, Serialize};
 use stentor_engine::{InjectedBugs, Now};
 use stentor_entity_core::node_model::item::serialize_payload;
-use stentor_entity_core::protocol::push::PushDevice;
+use stentor_entity_core::protocol::push::{PushDevice, RegisterPushDevice};
 use stentor_entity_core::transfer::{ImportResult, invalid_address};
 use stentor_transfer::TransferRecord;
 use stentor_xml::{Element, ElementBuilder};
@@ -134,54 +134,73 @@ impl PushRegistration {
 /// Handles `<enable/>` and `<disable/>`.
 pub(super) fn handle_request(account: &mut PushView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     let payload = &request.payload;
-    let service = payload.attribute("jid").and_then(|jid| Jid::parse(jid).ok());
-    let service = service.ok_or(StanzaCondition::JidMalformed)?;
-    let node = payload.attribute("node");
+    let service = parse_service(payload)?;
     match (payload.name(), request.kind) {
         ("enable", IqType::Set) => {
             let client = request.origin.client().and_then(|index| account.clients().get(index));
             let resource = client.ok_or(StanzaCondition::NotAllowed)?.name().into();
-            let options = payload.child("x", ns::DATA_FORMS).map(serialize_payload);
-            let node = node.unwrap_or_default();
-            let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
-                || node.len() > NODE_BYTES_MAX;
-            if is_too_long {
-                let text = format!(
-                    "the node can have at most {NODE_BYTES_MAX} bytes, and the options at most {OPTIONS_BYTES_MAX} \
-                     bytes"
-                );
-                return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
-            }
-            if service == account.jid().to_jid() {
-                return Err(StanzaCondition::NotAcceptable.into());
-            }
-            let service = service.as_str().into();
-            let node = node.into();
-            let mut new = PushRegistration::new(request.now, service, node, resource, options);
-            new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
-            account.record_muted_rooms(&mut new);
-            new.check_app(account.hosts(), account.jid())?;
-            let is_direct = new.own_device(account.jid()).is_some();
-            let displaced = account.register(new, is_direct);
-            if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
-                let text = format!(
-                    "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
-                    displaced.resource
-                );
-                account.notify_limit(&text);
-            }
+            enable(account, &service, resource, payload)
         }
         // 6: for one node, or for all nodes of the service.
-        ("disable", IqType::Set) => account.remove_where(|client| {
-            *client.service == *service.as_str() && node.is_none_or(|node| *client.node == *node)
-        }),
-        _ => return Err(StanzaCondition::BadRequest.into()),
+        ("disable", IqType::Set) => {
+            let node = payload.attribute("node");
+            account.remove_where(|client| {
+                *client.service == *service.as_str() && node.is_none_or(|node| *client.node == *node)
+            });
+            if !account.hosts().injected_bugs.is_enabled(InjectedBugs::DISABLE_PUSH_IN_MEMORY) {
+                account.store_registrations();
+            }
+            Ok(HandlerResponse::Empty)
+        }
+        _ => Err(StanzaCondition::BadRequest.into()),
     }
-    if payload.name() == "enable"
-        || !account.hosts().injected_bugs.is_enabled(InjectedBugs::DISABLE_PUSH_IN_MEMORY)
-    {
-        account.store_registrations();
+}
+
+/// Handles an operator's `<enable/>`, for a client that need not be connected.
+pub(super) fn register_for_operator(
+    account: &mut PushView<'_>,
+    request: RegisterPushDevice,
+) -> HandlerResult {
+    // Disabling ends all registrations, so none may wait for the account to be enabled again.
+    let active = account.status().check_active();
+    active.map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))?;
+    let payload = request.enable.ok_or(StanzaCondition::BadRequest)?;
+    enable(account, &parse_service(&payload)?, request.resource.into(), &payload)
+}
+
+fn parse_service(payload: &Element) -> Result<Jid, StanzaCondition> {
+    payload.attribute("jid").and_then(|jid| Jid::parse(jid).ok()).ok_or(StanzaCondition::JidMalformed)
+}
+
+/// Stores the registration in an `<enable/>` for the client with this resource.
+fn enable(account: &mut PushView<'_>, service: &Jid, resource: Box<str>, payload: &Element) -> HandlerResult {
+    let options = payload.child("x", ns::DATA_FORMS).map(serialize_payload);
+    let node = payload.attribute("node").unwrap_or_default();
+    let is_too_long = options.as_ref().is_some_and(|options| options.len() > OPTIONS_BYTES_MAX)
+        || node.len() > NODE_BYTES_MAX;
+    if is_too_long {
+        let text = format!(
+            "the node can have at most {NODE_BYTES_MAX} bytes, and the options at most {OPTIONS_BYTES_MAX} bytes"
+        );
+        return Err(StanzaError::new(StanzaCondition::NotAcceptable).with_text(text));
     }
+    if *service == account.jid().to_jid() {
+        return Err(StanzaCondition::NotAcceptable.into());
+    }
+    let mut new = PushRegistration::new(account.now, service.as_str().into(), node.into(), resource, options);
+    new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
+    account.record_muted_rooms(&mut new);
+    new.check_app(account.hosts(), account.jid())?;
+    let is_direct = new.own_device(account.jid()).is_some();
+    let displaced = account.register(new, is_direct);
+    if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
+        let text = format!(
+            "An account may have {CLIENTS_MAX} push registrations. The oldest one, of the client {}, was removed.",
+            displaced.resource
+        );
+        account.notify_limit(&text);
+    }
+    account.store_registrations();
     Ok(HandlerResponse::Empty)
 }
 

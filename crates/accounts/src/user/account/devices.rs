@@ -1,14 +1,14 @@
 //! The commands (XEP-0050) with which a person lists the devices that have access to the account, and removes them. A
-//! device is an installation of a client that has sent the server its id. A connected client without such an id also
-//! counts as one.
+//! device is an installation of a client that has sent the server its id. A client without such an id also
+//! counts as one, while it is connected or gets push notifications.
 
-use super::access::AccessScope;
-use super::xep_0484_clients::{belongs_to, remove_client, removed_error, with_clients};
+use super::xep_0484_clients::{belongs_to, remove_client, with_clients};
 use crate::user::User;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
 use crate::user::services::{AdHocCommand, command_error, completed, form_response, note};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, StoredRecord};
+use stentor_entity_core::protocol::accounts::RESOURCE_ID_PREFIX;
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, SubmittedForm};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 
@@ -28,12 +28,10 @@ pub(crate) const REMOVE_DEVICE: AdHocCommand = AdHocCommand {
 
 /// The form field with the device that is to be removed.
 const DEVICE: &str = "device";
-/// The prefix of a device's id if the device is only known by its resource.
-const SESSION_PREFIX: char = '/';
 
 /// A device that has access.
 struct DeviceSummary {
-    /// The id of the installation. Without one, it is [`SESSION_PREFIX`] and the resource.
+    /// The id of the installation. Without one, it is [`RESOURCE_ID_PREFIX`] and the resource.
     id: String,
     name: String,
     /// The time of the last login, in milliseconds since 1970 UTC.
@@ -59,12 +57,15 @@ fn devices(user: &User, request: &IqRequest<'_>, records: &[StoredRecord]) -> Ve
         let device = DeviceSummary { id: id.to_string(), name, last_login: client.seen, is_connected };
         devices.push((belongs_to(requesting_resource, client), device));
     }
-    for resource in &user.resources {
-        let name = resource.name();
-        if !known.iter().any(|(_, client)| belongs_to(name, client)) {
-            let id = format!("{SESSION_PREFIX}{name}");
-            let device =
-                DeviceSummary { id, name: name.to_owned(), last_login: resource.since, is_connected: true };
+    let registrations = user.all_listeners().wakeable();
+    let connected = user.resources.iter().map(|resource| (resource.name(), resource.since, true));
+    let registered = registrations.iter().map(|wakeable| (wakeable.client, wakeable.since, false));
+    for (name, last_login, is_connected) in connected.chain(registered) {
+        let id = format!("{RESOURCE_ID_PREFIX}{name}");
+        let is_listed = known.iter().any(|(_, client)| belongs_to(name, client))
+            || !is_connected && devices.iter().any(|(_, device)| device.id == id);
+        if !is_listed {
+            let device = DeviceSummary { id, name: name.to_owned(), last_login, is_connected };
             devices.push((name == requesting_resource, device));
         }
     }
@@ -112,15 +113,6 @@ fn remove(
     if let Some(index) = request.origin.client() {
         user.reply(index, &request.stanza.result_reply(Some(&payload)), effects);
     }
-    if records.iter().any(|record| *record.key == *id) {
-        remove_client(user, request.now, &id, &records, effects)?;
-    } else if let Some(name) = id.strip_prefix(SESSION_PREFIX) {
-        user.end_access(
-            request.now,
-            AccessScope::Devices(&|resource| resource == name),
-            &removed_error(),
-            effects,
-        );
-    }
+    remove_client(user, request.now, &id, &records, effects)?;
     Ok(HandlerResponse::Deferred)
 }

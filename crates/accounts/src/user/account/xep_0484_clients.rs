@@ -16,7 +16,7 @@ use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
-    RecordBoundResource,
+    RESOURCE_ID_PREFIX, RecordBoundResource,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
@@ -189,8 +189,8 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
     is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
 }
 
-/// Removes a client with its tokens, its sessions and its push registration. A tombstone takes its place among the
-/// [`CLIENTS_MAX`] records.
+/// Removes the device with this id: an installation, or a client that is only known by its resource. An installation can
+/// choose an id that looks like the other kind, so the id removes both.
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
@@ -198,20 +198,23 @@ pub(super) fn remove_client(
     records: &[StoredRecord],
     effects: &mut Effects,
 ) -> Result<(), StanzaCondition> {
-    let known = records.iter().find(|record| &*record.key == id);
-    let client = known
-        .and_then(|record| KnownClient::from_json(&record.value))
-        .ok_or(StanzaCondition::ItemNotFound)?;
-    match client.tombstone() {
-        Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
-        None => effects.delete(CLIENTS, id),
+    let record = records.iter().find(|record| &*record.key == id);
+    let client = record.and_then(|record| KnownClient::from_json(&record.value));
+    let named = id.strip_prefix(RESOURCE_ID_PREFIX);
+    if client.is_none() && named.is_none() {
+        return Err(StanzaCondition::ItemNotFound);
     }
-    user.end_access(
-        now,
-        AccessScope::Devices(&|resource| belongs_to(resource, &client)),
-        &removed_error(),
-        effects,
-    );
+    if let Some(client) = &client {
+        // A tombstone takes its place among the `CLIENTS_MAX` records.
+        match client.tombstone() {
+            Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
+            None => effects.delete(CLIENTS, id),
+        }
+    }
+    let is_removed = |resource: &str| {
+        named == Some(resource) || client.as_ref().is_some_and(|client| belongs_to(resource, client))
+    };
+    user.end_access(now, AccessScope::Devices(&is_removed), &removed_error(), effects);
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 mod accounts;
 mod chats;
 mod dashboard;
+mod devices;
 mod export;
 mod generated_clients;
 mod history;

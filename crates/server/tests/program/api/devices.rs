@@ -1,0 +1,54 @@
+//! A backend registers, lists and removes devices for push notifications. `push.rs` checks what they are sent.
+
+use serde_json::{Value, json};
+
+use super::{ApiFixture, JULIET};
+use crate::domains::change_file;
+
+#[test]
+fn registered_device_is_listed_until_it_is_removed() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    // The key of the certificate is of the curve that Web Push needs.
+    let app =
+        "name = 'web'\nservice = 'webpush'\nkey_file = 'example.org.key'\ncontact = 'mailto:a@example.org'";
+    change_file(&api.server, |text| format!("{text}\n[[push_app]]\n{app}\nprivate_addresses = true\n"));
+    api.run("reload");
+    let key = api.call("push.list", json!({}))["entries"][0]["public_key"].take();
+    // No message is sent, so nothing calls the endpoint.
+    let register = |changes: Value| {
+        let mut input = json!({
+            "jid": JULIET, "app": "web", "device": "http://127.0.0.1/1", "p256dh": key, "auth": "AAAAAAAAAAAAAAAAAAAAAA",
+        });
+        input.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+        api.call_with_token(&api.token, "push.register", &input)
+    };
+    let listed = || api.call("client.list", json!({ "jid": JULIET })).as_array().unwrap().clone();
+    for (changes, status) in [
+        (json!({ "app": "other" }), 404),
+        (json!({ "jid": "no@example.org" }), 404),
+        (json!({ "p256dh": null }), 422),
+        (json!({ "device": "" }), 400),
+        (json!({ "resource": "" }), 400),
+        (json!({ "options": ["app=other"] }), 400),
+    ] {
+        assert_eq!(register(changes.clone()).0, status, "{changes}");
+    }
+    assert!(listed().is_empty());
+
+    let id = register(json!({})).1["id"].take();
+    assert_eq!(register(json!({ "options": ["badge=true"] })).1["id"], id, "it is the same device");
+    let client = api.online(JULIET);
+    let own = register(json!({ "device": "http://127.0.0.1/2", "resource": "a" })).1;
+    assert_eq!([&own["sessions"], &own["push_resources"]], [&json!(["a"]); 2], "{own}");
+    assert_eq!(listed().len(), 2);
+    assert!(api.run(&format!("device list {JULIET}")).contains(id.as_str().unwrap()));
+    drop(client);
+
+    api.call("client.remove", json!({ "jid": JULIET, "id": id }));
+    assert_eq!(listed().iter().map(|device| &device["id"]).collect::<Vec<_>>(), ["/a"]);
+    api.call("user.disable", json!({ "jid": JULIET }));
+    assert_eq!(register(json!({})).0, 422);
+    assert!(listed().is_empty());
+    api.stop();
+}
