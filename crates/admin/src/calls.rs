@@ -3,7 +3,7 @@
 use serde_json::Value;
 use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::accounts::{NameChangeNotice, SelfRemovalNotice};
+use stentor_entity_core::protocol::accounts::{FullQueueNotice, NameChangeNotice, SelfRemovalNotice};
 use stentor_entity_core::protocol::push::PushRequest;
 use stentor_entity_core::protocol::scripts::ScriptServiceRequest;
 use stentor_entity_core::scripts::ScriptAction;
@@ -40,6 +40,10 @@ impl AdminContext {
             }
             (_, Some(account)) if NameChangeNotice::is_in(&request) => {
                 context.name_index.push(account.to_bare())
+            }
+            (_, Some(account)) if FullQueueNotice::is_in(&request) => {
+                let is_outbox = FullQueueNotice::from_stanza(&request).is_some_and(|notice| notice.is_outbox);
+                context.monitor.record_full_queue(account.to_bare(), is_outbox);
             }
             (_, Some(account)) if SelfRemovalNotice::is_in(&request) => {
                 runtime.spawn(context.clone().audit_self_removal(account.to_bare()));

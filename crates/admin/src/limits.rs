@@ -89,6 +89,27 @@ pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
 /// The least time for an announcement to one account. Each stays loaded for a minute, so this bounds the memory.
 pub const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_micros(500);
 
+/// Entries of an archive that are read at once.
+pub const ARCHIVE_BATCH_SIZE: u32 = 100;
+
+/// The difference between the clocks of members that the search for a message's id expects.
+pub const CLOCK_DIFFERENCE_USUAL_MILLISECONDS: u64 = 1_000;
+
+/// The largest difference between the clocks of members that the delivery guarantee allows.
+pub const CLOCK_DIFFERENCE_MAX_MILLISECONDS: u64 = 5 * 60_000;
+
+/// The time after `message.send` in which an operation waits for the message, instead of reporting it as unknown.
+pub const MESSAGE_ARRIVAL_MILLISECONDS: u64 = 2_000;
+
+/// The pause between two searches for a message that may still be on its way.
+pub const MESSAGE_ARRIVAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long a full queue is reported after it has last refused a message.
+pub const FULL_QUEUE_ALERT_TTL: Duration = Duration::from_secs(3_600);
+
+/// Full queues that one member remembers. The alert names only a few.
+pub const FULL_QUEUES_MAX: usize = 1_000;
+
 /// Messages of a spammer whose retraction one room announces.
 pub const RETRACTIONS_MAX: u64 = 100;
 

@@ -45,6 +45,8 @@ pub enum AlertSubject {
     Database,
     /// The server has more work than it can do.
     Load,
+    /// An account's queue that is full, and refuses messages.
+    Queue,
     /// A webhook whose receiver accepts no events.
     Webhook,
     /// The LDAP directory of a domain.
@@ -75,6 +77,7 @@ impl AlertSubject {
         (Self::Disk, "disk", "Disk"),
         (Self::Database, "database", "Database"),
         (Self::Load, "load", "Overload"),
+        (Self::Queue, "queue", "Full queue"),
         (Self::Webhook, "webhook", "Webhook"),
         (Self::Directory, "directory", "Directory"),
         (Self::Provider, "provider", "Logins"),

@@ -2,7 +2,7 @@
 
 use super::account::{AccountMetadata, REVOKED_SESSIONS};
 use super::contacts::RosterItem;
-use super::messages::DELIVERED_RECORD;
+use super::messages::{BACKEND_RECORD, DELIVERED_RECORD};
 use super::timer::{ATTACHMENT_BITS, UserTimer};
 use super::{FEATURES, User};
 use serde_json::Value;
@@ -174,6 +174,7 @@ impl User {
                     }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),
+                BACKEND_RECORD => self.inbox.has_backend = true,
                 REVOKED_SESSIONS => self.recover_revoked_sessions(&record.value, effects),
                 name if name.starts_with(super::rooms::JOURNAL) => self.recover_journal(&record.value),
                 name => {
@@ -205,7 +206,7 @@ impl User {
             }
             match entry.direction {
                 EntryDirection::In(_) | EntryDirection::ToSelf(..) => {
-                    self.inbox.recover(row.id, &entry, row.value.len())
+                    self.inbox.recover(row.id, &entry, row.value.len(), &self.hosts)
                 }
                 EntryDirection::Out(stream_position) => {
                     let LogEntry { at, is_archived, stanza, .. } = entry;

@@ -254,7 +254,10 @@ impl User {
                 );
             }
         };
-        if !self.has_capacity_for(delivery, stanza.size()) {
+        if !self.has_capacity_for(delivery, stanza.size())
+            && !self.evict_for_backend(now, stanza.size(), effects)
+        {
+            self.report_full_inbox(effects);
             return self.reject_reliable(now, client, &stanza, self.inbox_full_error(), effects);
         }
         let stream_position = client.and_then(|index| self.resources.get_mut(index)?.mark_logged());
@@ -291,6 +294,7 @@ impl User {
             if !self.has_capacity_for(delivery, stanza.size())
                 && !self.evict_from_inbox(now, stanza, decision.is_archived, effects)
             {
+                self.report_full_inbox(effects);
                 if is_reliable {
                     self.report_refused(now, stanza, effects);
                 }
@@ -383,7 +387,10 @@ impl User {
             () if self.is_unwanted_non_contact(from) => {
                 format!("{other} is not a contact of {own}, and messages from strangers are refused")
             }
-            () if self.resources.is_empty() && !self.has_offline_capacity(1) => {
+            () if self.resources.is_empty()
+                && !self.has_offline_capacity(1)
+                && !self.is_served_by_backend() =>
+            {
                 format!("the inbox of {own} is full")
             }
             () => return None,

@@ -22,6 +22,7 @@ pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(lease(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
+    super::full_queues::HEALTH,
     webhooks::HEALTH,
     reports::HEALTH,
 ];

@@ -4,6 +4,7 @@
 //! all members.
 
 mod alerts;
+mod full_queues;
 mod sampler;
 
 use parking_lot::Mutex;
@@ -42,6 +43,7 @@ struct MonitorState {
     alerts: Vec<HealthAlert>,
     /// The alerts that are derived from the counters.
     load_alerts: Vec<HealthAlert>,
+    full_queues: full_queues::FullQueues,
     /// The result of the last [`AdminContext::alerts`], with its time.
     cached_alerts: Option<(Instant, Vec<HealthAlert>)>,
     /// The alerts of the last checks of the store, with their time.

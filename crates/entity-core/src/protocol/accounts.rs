@@ -139,6 +139,8 @@ elements! { NOTICES;
     SelfRemovalNotice = "self-removal" {}
     /// The account is new or gone, or its names may have changed.
     NameChangeNotice = "name-change" {}
+    /// The account has refused a message, because its inbox is full, or with `is_outbox` its outbox.
+    FullQueueNotice = "full-queue" { is_outbox: bool = FlagAttribute("outbox", "true") }
 }
 
 /// True if an account's call to its process is a notice, which gets no response.

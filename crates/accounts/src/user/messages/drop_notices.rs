@@ -5,6 +5,7 @@
 
 use crate::user::User;
 use stentor_engine::{Effects, LogId, Now};
+use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::node_model::event;
@@ -70,6 +71,17 @@ impl DroppedKind {
     }
 }
 
+/// True if a host, a room or a node of this server has written the message. An ordinary notification does not count,
+/// because its node reports the gap with the next one.
+pub(super) fn is_server_notice(stanza: &Stanza, hosts: &Hosts) -> bool {
+    let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
+    if hosts.is_pubsub_service(from.domain()) {
+        let event = stanza.child("event", ns::PUBSUB_EVENT);
+        return event.is_none_or(|event| event::changes_subscription(&event));
+    }
+    hosts.is_room_service(from.domain()) || hosts.get(from.as_str()).is_some()
+}
+
 impl User {
     /// Drops these offline messages, which are in order. Tells the user and the operator.
     pub(super) fn drop_offline(&mut self, now: Now, kind: DroppedKind, ids: &[LogId], effects: &mut Effects) {
@@ -78,33 +90,25 @@ impl User {
             self.mark_delivered(*id);
         }
         self.settle_acknowledged();
-        effects.limit_reached(format!(
-            "The offline storage is full (offline_messages_max, offline_bytes_max). Dropped: {} ({}).",
-            ids.len(),
-            kind.name()
-        ));
+        // For an account that a backend serves, this happens at each message, and nobody misses anything.
+        if kind != DroppedKind::Archived || !self.is_served_by_backend() {
+            effects.limit_reached(format!(
+                "The offline storage is full (offline_messages_max, offline_bytes_max). Dropped: {} ({}).",
+                ids.len(),
+                kind.name()
+            ));
+        }
         self.store_drop_notice(now, kind, id_timestamp(*first), effects);
     }
 
     /// A reliable message is refused for lack of room. If the server has written it, no person gets the error, so this
     /// tells the user and the operator.
     pub(crate) fn report_refused(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        if !self.is_server_notice(stanza) {
+        if !is_server_notice(stanza, &self.hosts) {
             return;
         }
         effects.limit_reached(format!("A notice for {} was dropped, because its inbox is full.", self.jid));
         self.store_drop_notice(now, DroppedKind::Notices, now.unix, effects);
-    }
-
-    /// True if a host, a room or a node of this server has written the message. An ordinary notification does not count,
-    /// because its node reports the gap with the next one.
-    fn is_server_notice(&self, stanza: &Stanza) -> bool {
-        let Some(from) = stanza.from().filter(|from| from.is_bare()) else { return false };
-        if self.hosts.is_pubsub_service(from.domain()) {
-            let event = stanza.child("event", ns::PUBSUB_EVENT);
-            return event.is_none_or(|event| event::changes_subscription(&event));
-        }
-        self.hosts.is_room_service(from.domain()) || self.hosts.get(from.as_str()).is_some()
     }
 
     /// Stores a notice, unless one of this kind waits. `since` is the time of the first message that was dropped.

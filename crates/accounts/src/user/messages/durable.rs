@@ -49,7 +49,11 @@ impl User {
         }
         let delivery = if is_online { DeliveryDecision::Named } else { DeliveryDecision::Offline };
         let has_room = is_online || to.is_bare() || self.evict_device_notifications(now, effects);
-        if !has_room || !self.has_capacity_for(delivery, stanza.size()) {
+        let fits = has_room
+            && (self.has_capacity_for(delivery, stanza.size())
+                || self.evict_for_backend(now, stanza.size(), effects));
+        if !fits {
+            self.report_full_inbox(effects);
             self.report_refused(now, stanza, effects);
             // The type of this error is `wait`, so the subscription does not end.
             return FilterStep::Done(rejected(StanzaCondition::ResourceConstraint));

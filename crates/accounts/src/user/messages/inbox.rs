@@ -1,7 +1,7 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
 use super::absence::AbsenceWatch;
-use super::drop_notices::DroppedKind;
+use super::drop_notices::{DroppedKind, is_server_notice};
 use super::overflow::is_marker;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
@@ -14,6 +14,7 @@ use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, LogId, Now,
     StreamId,
 };
+use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::{DedupKey, SettledEntry};
 use stentor_entity_core::state::stored;
@@ -38,6 +39,8 @@ pub(crate) struct Inbox {
     notices: u32,
     /// True if the record exists.
     is_recorded: bool,
+    /// True if a [backend](super::backend) has acted for the account since its last client.
+    pub(crate) has_backend: bool,
     /// Bytes of the entries that no client has.
     pub(super) bytes: usize,
     /// The last private message from a room.
@@ -65,6 +68,8 @@ pub(crate) struct InboxEntry {
     pub(super) is_archived: bool,
     /// True if the entry is only a read marker or a receipt.
     pub(super) is_marker: bool,
+    /// True if a host, a room or a node has written the entry, and it is no notice of dropped messages.
+    pub(super) is_server_notice: bool,
     /// Set if the entry is the server's notice that messages of this kind were dropped.
     notice: Option<DroppedKind>,
     /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
@@ -109,7 +114,7 @@ struct StoredDeliveredRanges {
 
 impl Inbox {
     /// Restores a log entry. `bytes` is its size.
-    pub(crate) fn recover(&mut self, id: LogId, entry: &LogEntry, bytes: usize) {
+    pub(crate) fn recover(&mut self, id: LogId, entry: &LogEntry, bytes: usize, hosts: &Hosts) {
         let targets = match entry.direction {
             EntryDirection::In(targets) | EntryDirection::ToSelf(targets, _) => targets,
             EntryDirection::Out(_) | EntryDirection::Groupchat(_) => return,
@@ -137,6 +142,7 @@ impl Inbox {
             is_error,
             is_archived,
             is_marker: is_marker(&entry.stanza),
+            is_server_notice: notice.is_none() && is_server_notice(&entry.stanza, hosts),
             notice,
             has_watch: entry.is_watched,
             stream_position,
@@ -340,7 +346,10 @@ impl User {
             // Clients did not send messages that have the server's address, such as reports to the operator.
             let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
             let reply = if is_own && !self.is_removed() { stanza.error_reply(error.clone()) } else { None };
-            if reply.as_ref().is_some_and(|reply| !self.has_capacity_for_error(reply.size())) {
+            if let Some(reply) = &reply
+                && !self.has_capacity_for_error(reply.size())
+                && !self.evict_for_backend(now, reply.size(), effects)
+            {
                 return;
             }
             // The same write appends the error.
@@ -389,7 +398,7 @@ impl User {
         self.ensure_id_key(entry.at, effects);
         let id = self.delivery.next_id(entry.at);
         let append = entry.to_append(id);
-        self.inbox.recover(id, entry, append.value.len());
+        self.inbox.recover(id, entry, append.value.len(), &self.hosts);
         effects.append(append);
         id
     }
@@ -405,6 +414,7 @@ impl User {
                 effects,
             );
         } else {
+            self.report_full_inbox(effects);
             self.bounce(&stanza, self.inbox_full_error(), effects);
         }
     }

@@ -1,6 +1,7 @@
 //! Messages for the user: the inbox, delivery to clients, carbons, and the archive (MAM).
 
 mod absence;
+mod backend;
 mod carbon_delivery;
 mod deletion;
 mod delivery;
@@ -20,6 +21,7 @@ mod xep_0313_archive;
 mod xep_0359_stanza_ids;
 mod xep_0441_preferences;
 
+pub(crate) use backend::BACKEND_RECORD;
 pub(crate) use carbon_delivery::MissedCarbons;
 pub(crate) use deletion::DeletedRange;
 pub(crate) use inbox::{DELIVERED_RECORD, Inbox};

@@ -1,18 +1,24 @@
 //! The inbox of an account that is offline for long. When it is full, older messages are evicted if nobody misses them:
 //! read markers and receipts first. For a contact's message, also those that the archive has. These stay there, and
 //! are no longer sent at the next login. If nothing can be evicted, the new message is refused (XEP-0160 3).
-//! The user gets a [notice](super::drop_notices) of what was evicted.
+//! The user gets a [notice](super::drop_notices) of what was evicted. An account that a
+//! [backend](super::backend) serves has its own rules.
 
 use super::drop_notices::DroppedKind;
 use super::inbox::InboxEntry;
 use crate::user::User;
 use crate::user::sessions::Resource;
-use stentor_engine::{Effects, LogId, Now};
+use stentor_engine::{Effects, Now};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::FullQueueNotice;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 /// Texts are evicted only if at least this many messages wait. Under a lower limit, a client that does not read the
 /// archive would miss most of them, so senders get errors instead.
-const WAITING_MIN: usize = 100;
+pub(super) const WAITING_MIN: usize = 100;
+
+/// Selects waiting messages that may be evicted, and names their kind for the notice.
+pub(super) type EvictionRule<'a> = (DroppedKind, &'a dyn Fn(&InboxEntry) -> bool);
 
 /// True if a message is only a read marker (XEP-0333) or a receipt (XEP-0184).
 pub(crate) fn is_marker(stanza: &Stanza) -> bool {
@@ -55,37 +61,62 @@ impl User {
         if self.resources.iter().any(reads) {
             return false;
         }
+        if self.is_served_by_backend() {
+            return self.evict_for_backend(now, stanza.size(), effects);
+        }
         let is_text = !is_marker(stanza);
         let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
         let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
-        let is_open = |(_, entry): &(&LogId, &InboxEntry)| {
-            !entry.is_delivered && !entry.is_error && !entry.is_device_only
-        };
-        let open = || self.inbox.waiting.iter().filter(is_open);
-        let markers = open().filter(|(_, entry)| entry.is_marker && (is_text || entry.is_archived));
-        let texts = open().filter(|(_, entry)| displaces_texts && !entry.is_marker && entry.is_archived);
+        let is_evicted_marker =
+            |entry: &InboxEntry| !entry.is_error && entry.is_marker && (is_text || entry.is_archived);
+        let is_evicted_text =
+            |entry: &InboxEntry| displaces_texts && !entry.is_error && !entry.is_marker && entry.is_archived;
+        let rules: [EvictionRule<'_>; 2] =
+            [(DroppedKind::Markers, &is_evicted_marker), (DroppedKind::Archived, &is_evicted_text)];
+        self.evict(now, stanza.size(), &rules, effects)
+    }
+
+    /// Evicts as many messages as a new one of this size needs: by one rule after the other, and the oldest first. No
+    /// message may match two rules. Evicts nothing and returns false if the rules do not select enough.
+    pub(super) fn evict(
+        &mut self,
+        now: Now,
+        size: usize,
+        rules: &[EvictionRule<'_>],
+        effects: &mut Effects,
+    ) -> bool {
         let limits = &self.hosts.limits;
         let mut messages = (self.inbox.len() + 1).saturating_sub(limits.offline_messages_max);
-        let mut bytes = (self.inbox.bytes + stanza.size()).saturating_sub(limits.offline_bytes_max);
-        let mut evicted_markers = Vec::new();
-        let mut evicted_texts = Vec::new();
-        for (id, inbox_entry) in markers.chain(texts) {
-            if (messages, bytes) == (0, 0) {
-                break;
+        let mut bytes = (self.inbox.bytes + size).saturating_sub(limits.offline_bytes_max);
+        let mut evicted = Vec::new();
+        for (kind, is_selected) in rules {
+            let mut ids = Vec::new();
+            for (id, entry) in &self.inbox.waiting {
+                if (messages, bytes) == (0, 0) {
+                    break;
+                }
+                if !entry.is_delivered && !entry.is_device_only && is_selected(entry) {
+                    messages = messages.saturating_sub(1);
+                    bytes = bytes.saturating_sub(entry.bytes);
+                    ids.push(*id);
+                }
             }
-            messages = messages.saturating_sub(1);
-            bytes = bytes.saturating_sub(inbox_entry.bytes);
-            if inbox_entry.is_marker {
-                evicted_markers.push(*id);
-            } else {
-                evicted_texts.push(*id);
-            }
+            evicted.push((*kind, ids));
         }
         if (messages, bytes) != (0, 0) {
             return false;
         }
-        self.drop_offline(now, DroppedKind::Markers, &evicted_markers, effects);
-        self.drop_offline(now, DroppedKind::Archived, &evicted_texts, effects);
+        for (kind, ids) in evicted {
+            self.drop_offline(now, kind, &ids, effects);
+        }
         true
+    }
+
+    /// Tells the process that the full inbox has refused a message, for `stentor status`. An operator who allows no
+    /// offline messages expects that.
+    pub(crate) fn report_full_inbox(&self, effects: &mut Effects) {
+        if self.hosts.limits.offline_messages_max > 0 {
+            effects.call(FullQueueNotice { is_outbox: false }.to_iq().with_from(self.jid.to_jid()));
+        }
     }
 }

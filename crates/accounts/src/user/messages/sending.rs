@@ -8,6 +8,7 @@ use stentor_entity_core::RouteTarget;
 use stentor_entity_core::account_model::status::InactiveAccountError;
 use stentor_entity_core::delivery::{DedupKey, OutgoingMessage};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::FullQueueNotice;
 use stentor_entity_core::protocol::rooms::PredecessorRemoval;
 use stentor_entity_core::stanza::response::StanzaResult;
 use stentor_entity_core::stanza::xep_0334_hints;
@@ -72,7 +73,11 @@ impl User {
         if !decision.is_copied && client.is_some() {
             self.record_uncopied(&stanza);
         }
-        let target = match (self.resolve_target(&stanza, origin, is_reliable), client) {
+        let target = self.resolve_target(&stanza, origin, is_reliable);
+        if target.as_ref().is_err_and(|error| error.condition == StanzaCondition::ResourceConstraint) {
+            effects.call(FullQueueNotice { is_outbox: true }.to_iq().with_from(self.jid.to_jid()));
+        }
+        let target = match (target, client) {
             (Ok(target), _) => target,
             (Err(error), None) => return Err(error),
             (Err(error), Some(index)) => {
@@ -194,6 +199,7 @@ impl User {
                     "the message would not be stored: its host has keep = false"
                 });
             }
+            user.record_backend_use(effects);
             let id = message.id().unwrap_or_default().to_owned();
             user.send(now, RequestOrigin::Operator, message, effects).map(|()| id)
         };

@@ -43,7 +43,7 @@ impl User {
         let id = self.delivery.next_id(at);
         let bytes = append_entry(id, &mut entry, message, effects);
         if message.is_waiting {
-            self.inbox.recover(id, &entry, bytes);
+            self.inbox.recover(id, &entry, bytes, &self.hosts);
         } else {
             let waiting = &self.inbox.waiting;
             self.delivery.mark_settled(id, |range| waiting.range(range.clone()).next().is_some());
@@ -68,7 +68,7 @@ impl User {
                 is_archived: true,
                 ..LogEntry::new(now, EntryDirection::In(TargetResources::Any), stanza)
             };
-            self.inbox.recover(id, &entry, message.xml.len());
+            self.inbox.recover(id, &entry, message.xml.len(), &self.hosts);
             self.delivery.mark_unsettled(id);
         }
     }

@@ -57,6 +57,7 @@ impl User {
         self.resources.reserve_exact(1);
         self.resources.push(resource);
         self.record_use(effects);
+        self.end_backend_use(effects);
         self.emit(now, AccountFact::ClientAwake(jid.resource()), effects);
         effects.send_to_session(session, ToSession::Bound { attachment, jid });
     }

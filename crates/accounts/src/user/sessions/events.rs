@@ -160,6 +160,7 @@ impl User {
             delivered,
         };
         self.record_superseded(now, index, attachment, effects);
+        self.end_backend_use(effects);
         self.emit(now, AccountFact::ClientAwake(resumed.jid.resource()), effects);
         effects.send_to_session(session, ToSession::Resumed(resumed));
         self.expect_first_presence(index, effects);

@@ -5,6 +5,7 @@ mod chats;
 mod dashboard;
 mod devices;
 mod export;
+mod full_queues;
 mod generated_clients;
 mod history;
 mod limits;

@@ -1,0 +1,67 @@
+//! Accounts that a backend serves in place of a client. A backend gets messages by webhook or from the archive, and
+//! acknowledges none, so the inbox would fill up for good. Instead, the oldest archived messages leave it for any new
+//! one. They stay in the archive, and a client that logs in later gets a [notice](super::drop_notices).
+
+use super::drop_notices::DroppedKind;
+use super::inbox::InboxEntry;
+use super::overflow::WAITING_MIN;
+use crate::user::User;
+use stentor_engine::{Effects, FormatLevel, Now};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::webhooks::WebhookEventKind;
+
+/// The record in the collection `state` that exists if a backend has acted for the account since its last client.
+pub(crate) const BACKEND_RECORD: &str = "backend";
+
+impl User {
+    /// Records that a backend has sent a message or marked a chat as read, unless the account has a connected client.
+    pub(crate) fn record_backend_use(&mut self, effects: &mut Effects) {
+        if self.inbox.has_backend || self.account.is_none() || self.hosts.level < FormatLevel::NEWEST {
+            return;
+        }
+        if self.resources.iter().all(|resource| resource.session.is_none()) {
+            self.inbox.has_backend = true;
+            effects.put(STATE, BACKEND_RECORD, r#"{"v":1}"#);
+        }
+    }
+
+    /// Records that a client has connected, so that messages wait for clients again.
+    pub(crate) fn end_backend_use(&mut self, effects: &mut Effects) {
+        if std::mem::take(&mut self.inbox.has_backend) {
+            effects.delete(STATE, BACKEND_RECORD);
+        }
+    }
+
+    /// True if a backend has acted for the account since its last client, or if a webhook gets the messages of an
+    /// account that has never been online.
+    pub(crate) fn is_served_by_backend(&self) -> bool {
+        if self.hosts.limits.offline_messages_max < WAITING_MIN || !self.has_archive() {
+            return false;
+        }
+        let is_unused = self.last_activity.is_none() && self.resources.is_empty();
+        let kinds = [WebhookEventKind::MessageReceived, WebhookEventKind::MessageOffline];
+        self.inbox.has_backend
+            || is_unused && kinds.into_iter().any(|kind| self.hosts.has_webhook(kind, self.jid.domain()))
+    }
+
+    /// Makes room for a message of this size if a backend serves the account, and returns whether there is room. After
+    /// the archived messages, it evicts markers and the server's notices. A text that only the inbox has always stays.
+    pub(crate) fn evict_for_backend(&mut self, now: Now, bytes: usize, effects: &mut Effects) -> bool {
+        if !self.is_served_by_backend() {
+            return false;
+        }
+        let is_unarchived_marker = |entry: &InboxEntry| !entry.is_archived && entry.is_marker;
+        let is_unarchived_notice =
+            |entry: &InboxEntry| !entry.is_archived && !entry.is_marker && entry.is_server_notice;
+        self.evict(
+            now,
+            bytes,
+            &[
+                (DroppedKind::Archived, &|entry| entry.is_archived),
+                (DroppedKind::Markers, &is_unarchived_marker),
+                (DroppedKind::Notices, &is_unarchived_notice),
+            ],
+            effects,
+        )
+    }
+}
