@@ -43,6 +43,7 @@ pub mod limits;
 pub mod listener;
 mod listing;
 mod logins;
+mod message_ids;
 pub mod monitor;
 mod name_index;
 mod on_behalf;

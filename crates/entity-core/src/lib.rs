@@ -78,7 +78,7 @@ pub mod webhooks;
 use stanza::limit;
 use state::{lazy_box, stored};
 
-pub use administration::archived::{ArchiveIds, ArchivedMessage, first_log_id_at};
+pub use administration::archived::{ArchiveIds, ArchivedChat, ArchivedMessage, first_log_id_at};
 pub use administration::ledger::Ledger;
 pub use administration::{OPERATION_NODES, STANDARD_NODES, keystore, registry, submission};
 pub use any_entity::{AnyEntity, EntityKinds};

@@ -397,6 +397,11 @@ pub(crate) enum Action {
         by: Actor,
         account: Person,
     },
+    /// The operation `chat.messages`.
+    ReadChat {
+        account: Person,
+        with: Person,
+    },
     ExportAccount(Person),
     ExportRoom(Room),
 }

@@ -170,6 +170,7 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
         let (by, account) = random.own_or_operator();
         Action::ListChats { by, account }
     }),
+    (20, 1, |random| Action::ReadChat { account: random.person(), with: random.person() }),
     (40, 1, |random| Action::ExportAccount(random.person())),
     (30, 1, |random| Action::ExportRoom(random.room())),
 ];

@@ -227,6 +227,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.send(self.now, origin, message, self.out.effects)
     }
 
+    /// Records that a backend has done something for the account that a client would do.
+    pub(crate) fn record_backend_use(&mut self) {
+        self.user.record_backend_use(self.out.effects);
+    }
+
     /// Sends a component's request to another entity, in the account's name.
     pub(crate) fn send_component_request(&mut self, request: Stanza) -> Result<(), StanzaError> {
         self.user.send_component_request(request, self.out.effects)

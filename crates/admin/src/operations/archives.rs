@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
-use stentor_entity_core::ArchivedMessage;
+use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 use stentor_runtime::RuntimeHandle;
 
 use crate::cli::{CliError, CliSession, plural, write};
@@ -39,6 +39,10 @@ pub struct ArchivePage {
 /// A message in an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ArchiveEntry {
+    /// The id that the sender gave the message, such as the one that `message.send` returns. All archives have the same.
+    pub message_id: Option<String>,
+    /// The message's id in this archive, as clients see it.
+    pub archive_id: Option<String>,
     /// When the server received the message (XEP-0082).
     pub time: String,
     /// The sender.
@@ -51,11 +55,21 @@ pub struct ArchiveEntry {
     pub stanza: String,
 }
 
-impl From<ArchivedMessage> for ArchiveEntry {
-    fn from(ArchivedMessage { time, stanza, .. }: ArchivedMessage) -> Self {
+impl ArchiveEntry {
+    /// The entry for a message that has this id in its archive.
+    pub(super) fn new(archive_id: String, ArchivedMessage { time, stanza, .. }: ArchivedMessage) -> Self {
+        let message_id = stanza.id().map(str::to_owned);
         let [from, to] = [stanza.from(), stanza.to()].map(|jid| jid.map(ToString::to_string));
         let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        Self { time, from, to, text: stanza.child_text("body"), stanza: written }
+        Self {
+            message_id,
+            archive_id: Some(archive_id),
+            time,
+            from,
+            to,
+            text: stanza.child_text("body"),
+            stanza: written,
+        }
     }
 }
 
@@ -71,9 +85,12 @@ impl Operation for Export {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ArchivePage> {
         context.send_command(&self.jid, EntityCommand::Describe).await?;
         let after = LogId(self.after).min(LogId::END);
-        let (rows, has_more) =
-            read(&context.administration, EntityKey::User(self.jid.0), after, LogId::END).await?;
-        Ok(page(&rows, has_more))
+        let account = EntityKey::User(self.jid.0);
+        let (rows, has_more) = read(&context.administration, account.clone(), after, LogId::END).await?;
+        // The key is stored with the first entry, so it is read after the entries.
+        let results = context.read(account.clone(), vec![ArchiveIds::query(&account)]).await?;
+        let [QueryResult::Record(key)] = &results[..] else { return Err(ControlError::failed()) };
+        Ok(page(&rows, has_more, &ArchiveIds::from_record(key.as_ref())))
     }
 
     fn format_output(&self, page: &ArchivePage) -> Vec<String> {
@@ -216,7 +233,7 @@ pub(crate) async fn read(
 }
 
 /// The messages of these rows, as many as fit into a reply.
-fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
+fn page(rows: &[LogRow], has_more: bool, ids: &ArchiveIds) -> ArchivePage {
     let mut page = ArchivePage { entries: Vec::new(), next: None };
     let mut bytes = 0;
     for row in rows {
@@ -224,7 +241,8 @@ fn page(rows: &[LogRow], has_more: bool) -> ArchivePage {
             return page;
         }
         page.next = Some(row.id.0);
-        let Some(entry) = ArchivedMessage::from_row(row).map(ArchiveEntry::from) else { continue };
+        let Some(message) = ArchivedMessage::from_row(row) else { continue };
+        let entry = ArchiveEntry::new(ids.id_for(row), message);
         bytes += entry.stanza.len();
         page.entries.push(entry);
     }

@@ -1,16 +1,16 @@
-//! `stentor chat`: lists the chats of an account, and deletes one of them or one message.
+//! `stentor chat`: lists the chats of an account, marks or mutes one, and deletes one of them or one message.
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::EntityCommand;
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel};
 use stentor_entity_core::mentioning_message;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
-use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats};
+use stentor_entity_core::protocol::conversations::{ChatStatus, ChatSummary, ListChats, MuteChat, ReadChat};
 use stentor_xmpp::Stanza;
 
 use super::archives::{ArchiveEntry, DeletedMessageCount};
-use crate::cli::{CliError, CliSession, table};
+use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{AccountJid, AnyJid};
 use crate::{
     AdminContext, AdminRole, Caller, CursorPage, Operation, OperationEffect, OperationMetadata,
@@ -61,7 +61,9 @@ impl From<ChatSummary> for ChatEntry {
         let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
         let from = part(|message| message.from().map(ToString::to_string));
         let to = part(|message| message.to().map(ToString::to_string));
-        let last = ArchiveEntry { time, from, to, text: part(|message| message.child_text("body")), stanza };
+        let text = part(|message| message.child_text("body"));
+        let message_id = part(|message| message.id().map(str::to_owned));
+        let last = ArchiveEntry { message_id, archive_id: Some(id.clone()), time, from, to, text, stanza };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }
 }
@@ -97,6 +99,103 @@ impl Operation for List {
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.print_all_cursor_pages(self, |list| &mut list.after)
+    }
+}
+
+/// Mark a chat as read, wholly or up to one message
+///
+/// The account's unread counts and badges follow. The other party gets no read marker.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Read {
+    /// The account's address
+    pub jid: AccountJid,
+    /// The other address, or a room to which the account subscribes
+    pub with: AnyJid,
+    /// The id of the last message that is read [default: all messages]
+    #[arg(long, allow_hyphen_values = true)]
+    pub id: Option<String>,
+}
+
+/// A chat after a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChangedChat {
+    /// The number of unread messages, up to 999.
+    pub unread: u64,
+    /// When the chat's mute expires (XEP-0082). `null` if it is not muted.
+    pub muted_until: Option<String>,
+}
+
+impl From<ChatStatus> for ChangedChat {
+    fn from(ChatStatus { unread, muted_until }: ChatStatus) -> Self {
+        Self { unread, muted_until }
+    }
+}
+
+impl Operation for Read {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("chat.read", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST);
+    type Output = ChangedChat;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.with.to_string())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ChangedChat> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
+        let archive = match context.hosts().entity_of(&self.with) {
+            Some(room @ EntityKey::Room(_)) if self.with.is_bare() => room,
+            _ => EntityKey::User(self.jid.0.clone()),
+        };
+        let up_to = match self.id {
+            Some(id) => Some(context.resolve_message_id(&archive, id).await?),
+            None => None,
+        };
+        Ok(context.send_request(&self.jid, ReadChat { with: self.with.to_string(), up_to }).await?.into())
+    }
+
+    fn format_output(&self, chat: &ChangedChat) -> Vec<String> {
+        vec![format!("the chat has {}", plural(chat.unread, "unread message"))]
+    }
+}
+
+/// Mute a chat, or end its mute
+///
+/// A muted chat causes no push notifications. Its messages still arrive, and count as unread.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Mute {
+    /// The account's address
+    pub jid: AccountJid,
+    /// The other address, or a room
+    pub with: AnyJid,
+    /// The length of the mute. 0 ends it [default: for ever]
+    #[arg(long)]
+    pub seconds: Option<u64>,
+}
+
+impl Operation for Mute {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("chat.mute", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST);
+    type Output = ChangedChat;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.with.to_string())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ChangedChat> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
+        let request = MuteChat { with: self.with.to_string(), seconds: self.seconds };
+        Ok(context.send_request(&self.jid, request).await?.into())
+    }
+
+    fn format_output(&self, chat: &ChangedChat) -> Vec<String> {
+        vec![match &chat.muted_until {
+            Some(time) => format!("the chat is muted until {time}"),
+            None => "the chat is not muted".to_owned(),
+        }]
     }
 }
 
@@ -138,7 +237,7 @@ impl Operation for Delete {
 pub struct DeleteMessage {
     /// The account's address
     pub jid: AccountJid,
-    /// The message's id, as `stentor archive search` shows it
+    /// The message's id, as `stentor chat messages` shows it or `stentor message send` returns it
     #[arg(allow_hyphen_values = true)]
     pub id: String,
 }
@@ -153,7 +252,8 @@ impl Operation for DeleteMessage {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeletedMessageCount> {
-        delete(context, &self.jid, DeletionTarget::Message(self.id)).await
+        let id = context.resolve_message_id(&EntityKey::User(self.jid.0.clone()), self.id).await?;
+        delete(context, &self.jid, DeletionTarget::Message(id)).await
     }
 
     fn format_output(&self, count: &DeletedMessageCount) -> Vec<String> {

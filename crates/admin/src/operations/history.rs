@@ -1,5 +1,5 @@
-//! `stentor archive search`, `room history`, `room retract` and `room clear-history`.
-//! The first two read the store, and load no entity.
+//! `stentor archive search`, `chat messages`, `room history`, `room retract` and `room clear-history`.
+//! The first three read the store, and load no entity.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::rooms::{ClearRoomHistory, ClearedBatch};
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
-use stentor_entity_core::{ArchiveIds, ArchivedMessage, FullTextFilter};
+use stentor_entity_core::{ArchiveIds, ArchivedChat, ArchivedMessage, FullTextFilter};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, ns};
 
@@ -15,15 +15,12 @@ use super::archives::{ArchiveEntry, DeletedMessageCount};
 use super::rooms::require_room_service;
 use super::sending::validate_text;
 use crate::cli::{CliError, CliSession, plural};
-use crate::inputs::{AccountJid, RoomJid};
-use crate::limits::{ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
+use crate::inputs::{AccountJid, AnyJid, RoomJid};
+use crate::limits::{ARCHIVE_BATCH_SIZE, ARCHIVE_PAGE_BYTES, CONTROL_PAGE_ENTRIES_MAX};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, CursorPage, Done, Operation,
     OperationEffect, OperationMetadata, OperationResult, OperationTarget,
 };
-
-/// Entries that are read at once.
-const BATCH_SIZE: u32 = 100;
 
 /// Find the messages in an account's archive that contain all these words, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -65,7 +62,66 @@ impl Operation for Search {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         context.send_command(&self.jid, EntityCommand::Describe).await?;
-        find(context, EntityKey::User(self.jid.0), &self.text, self.limit, self.after).await
+        let selection = MessageSelection { text: self.text, ..MessageSelection::default() };
+        find(context, EntityKey::User(self.jid.0), selection, self.limit, self.after).await
+    }
+
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        lines(page)
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.print_all_cursor_pages(self, |list| &mut list.after)
+    }
+}
+
+/// List the messages between an account and one other address, newest first
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChatMessages {
+    /// The account's address
+    pub jid: AccountJid,
+    /// The other address, as `stentor chat list` shows it
+    pub with: AnyJid,
+    /// Begin with the oldest message
+    #[arg(long)]
+    #[serde(default)]
+    pub oldest_first: bool,
+    /// The maximum number of entries per page, up to 500
+    #[arg(skip)]
+    pub limit: Option<u16>,
+    /// The `next` value of the previous page
+    #[arg(skip)]
+    pub after: Option<String>,
+}
+
+impl Operation for ChatMessages {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("chat.messages", AdminRole::Administer, OperationEffect::Discloses);
+    type Output = CursorPage<MessageEntry>;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::account(&self.jid).detail(self.with.to_string()).continued(self.after.is_some())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
+        let hosts = context.hosts();
+        if self.with.is_bare() && hosts.is_room_service(self.with.domain()) {
+            return Err(ControlError::refused(format!(
+                "{} is a room, which keeps its messages itself; read them with room.history (`stentor room history`)",
+                self.with
+            )));
+        }
+        if !hosts.get(self.jid.domain()).is_some_and(|host| host.has_archive()) {
+            return Err(ControlError::refused(format!(
+                "{} has no archive; set archive = true",
+                self.jid.domain()
+            )));
+        }
+        let chat = Some(ArchivedChat::new(&self.with, &hosts));
+        let selection = MessageSelection { text: String::new(), chat, is_oldest_first: self.oldest_first };
+        find(context, EntityKey::User(self.jid.0), selection, self.limit, self.after).await
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
@@ -107,7 +163,9 @@ impl Operation for History {
         require_room_service(context, &self.room)?;
         let room = EntityKey::Room(self.room.0);
         context.send_iq(room.clone(), IqType::Get, &ElementBuilder::new("ping", ns::PING).build()).await?;
-        find(context, room, &self.text.unwrap_or_default(), self.limit, self.after).await
+        let selection =
+            MessageSelection { text: self.text.unwrap_or_default(), ..MessageSelection::default() };
+        find(context, room, selection, self.limit, self.after).await
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
@@ -125,7 +183,7 @@ impl Operation for History {
 pub struct Retract {
     /// The room's address
     pub room: RoomJid,
-    /// The message's id, as `stentor room history` shows it
+    /// The message's id, as `stentor room history` shows it or `stentor message send` returns it
     #[arg(allow_hyphen_values = true)]
     pub id: String,
     /// A reason to show to the room's occupants
@@ -148,12 +206,14 @@ impl Operation for Retract {
             validate_text(reason)?;
         }
         validate_text(&self.id)?;
-        let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &self.id);
+        let room = EntityKey::Room(self.room.0.clone());
+        let archive_id = context.resolve_message_id(&room, self.id.clone()).await?;
+        let moderate = ElementBuilder::new("moderate", ns::MODERATE).attr("id", &archive_id);
         let mut moderate = moderate.open("retract", ns::RETRACT).close();
         if let Some(reason) = &self.reason {
             moderate = moderate.open("reason", ns::MODERATE).text(reason);
         }
-        match context.send_iq(EntityKey::Room(self.room.0.clone()), IqType::Set, &moderate.build()).await {
+        match context.send_iq(room, IqType::Set, &moderate.build()).await {
             Err(error) if error.kind == ControlErrorKind::NotFound => Err(ControlError::not_found(format!(
                 "there is no message {:.64} in {}; `stentor room history` shows the ids",
                 self.id, self.room
@@ -207,29 +267,42 @@ impl Operation for Clear {
     }
 }
 
-/// A page of the messages with these words. It is short, or empty, if the request has read enough.
+/// The messages of an archive that an operation lists, and their order.
+#[derive(Default)]
+struct MessageSelection {
+    /// The words that each message contains.
+    text: String,
+    chat: Option<ArchivedChat>,
+    is_oldest_first: bool,
+}
+
+/// A page of the selected messages. It is short, or empty, if the request has read enough.
 async fn find(
     context: &AdminContext,
     owner: EntityKey,
-    text: &str,
+    MessageSelection { text, chat, is_oldest_first }: MessageSelection,
     limit: Option<u16>,
     after: Option<String>,
 ) -> OperationResult<CursorPage<MessageEntry>> {
-    let mut filter = FullTextFilter::parse(text).map_err(ControlError::refused)?;
+    let hosts = context.hosts();
+    let mut filter = FullTextFilter::parse(&text).map_err(ControlError::refused)?;
     let limit = limit.map_or(CONTROL_PAGE_ENTRIES_MAX, usize::from).clamp(1, CONTROL_PAGE_ENTRIES_MAX);
-    let before = after.map_or(Ok(LogId::END.0), |after| after.parse());
-    let before =
-        before.map_err(|_| ControlError::refused("`after` must be the `next` value of an earlier page"))?;
-    let mut before = LogId(before).min(LogId::END);
+    let start = if is_oldest_first { LogId(0) } else { LogId::END };
+    let position = after.map_or(Ok(start.0), |after| after.parse());
+    let position =
+        position.map_err(|_| ControlError::refused("`after` must be the `next` value of an earlier page"))?;
+    let mut position = LogId(position).min(LogId::END);
     let mut entries = Vec::new();
     let mut bytes = 0;
     loop {
-        let batch_size = filter.batch_size(BATCH_SIZE);
+        let batch_size = filter.batch_size(ARCHIVE_BATCH_SIZE);
+        let (after, before) = if is_oldest_first { (position, LogId::END) } else { (LogId(0), position) };
+        let contact = chat.as_ref().map(ArchivedChat::contact);
         let log = StoreQuery::LogBetween {
-            contact: None,
-            after: LogId(0),
+            contact,
+            after,
             before,
-            is_backward: true,
+            is_backward: !is_oldest_first,
             limit: batch_size,
         };
         let results =
@@ -240,19 +313,22 @@ async fn find(
         let ids = ArchiveIds::from_record(key.as_ref());
         for row in rows {
             if entries.len() >= limit || bytes > ARCHIVE_PAGE_BYTES {
-                return Ok(CursorPage::from_entries(entries, Some(before.0.to_string())));
+                return Ok(CursorPage::from_entries(entries, Some(position.0.to_string())));
             }
-            before = row.id;
-            if let Some(found) = ArchivedMessage::from_row(row).filter(|found| filter.matches(&found.stanza))
+            position = row.id;
+            if chat.as_ref().is_none_or(|chat| chat.contains(row, &hosts))
+                && let Some(found) = ArchivedMessage::from_row(row)
+                && filter.matches(&found.stanza)
             {
+                let id = ids.id_for(row);
                 let author = found.author.as_ref().map(ToString::to_string);
-                entries.push(MessageEntry { id: ids.id_for(row), author, message: found.into() });
+                entries.push(MessageEntry { id: id.clone(), author, message: ArchiveEntry::new(id, found) });
                 bytes += row.value.len();
             }
         }
         let is_end = rows.len() < batch_size as usize;
         if is_end || !filter.consume_budget(rows) {
-            return Ok(CursorPage::from_entries(entries, (!is_end).then(|| before.0.to_string())));
+            return Ok(CursorPage::from_entries(entries, (!is_end).then(|| position.0.to_string())));
         }
     }
 }

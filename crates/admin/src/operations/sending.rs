@@ -13,6 +13,7 @@ use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaKind, ns};
 
 use super::rooms::require_room_service;
 use crate::inputs::{AccountJid, AnyJid, RoomJid};
+use crate::message_ids::new_message_id;
 use crate::submit::{IdempotentRequest, SubmissionResult};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -269,7 +270,7 @@ impl Operation for SendStanza {
                     &self,
                 )?;
                 if stanza.id().is_none() {
-                    stanza.set_id(Some(&random_id()?));
+                    stanza.set_id(Some(&new_message_id()?));
                 }
                 stanza.set_from(Some(self.from.to_jid()));
                 let accepted = match request.previous_result(context).await? {
@@ -278,6 +279,10 @@ impl Operation for SendStanza {
                 };
                 Ok(SentStanza { message: Some(accepted), answer: None })
             }
+            StanzaKind::Iq if is_query_for_messages(&stanza) => Err(ControlError::refused(
+                "the results of an archive query reach only a client; use `chat messages`, `archive search` or \
+                 `room history` instead",
+            )),
             StanzaKind::Iq if matches!(stanza.iq_type(), IqType::Get | IqType::Set) => {
                 let mut result = context.send_iq_as(&self.from, &stanza).await?;
                 result.set_id(stanza.id());
@@ -295,17 +300,19 @@ impl Operation for SendStanza {
     }
 }
 
-fn random_id() -> OperationResult<String> {
-    let mut random = [0; 12];
-    getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
-    Ok(data_encoding::HEXLOWER.encode(&random))
+/// True for an archive query whose results are messages of their own (XEP-0313 4.2), which only a client can receive. A
+/// query for the number of messages has none.
+fn is_query_for_messages(request: &Stanza) -> bool {
+    let Some(query) = request.child("query", ns::ARCHIVE) else { return false };
+    let max = query.child("set", ns::RESULT_SETS).and_then(|set| set.child("max", ns::RESULT_SETS));
+    request.iq_type() == IqType::Set && max.is_none_or(|max| max.text().trim() != "0")
 }
 
-/// A message with a random id, without addresses.
+/// A message with a new id, without addresses.
 fn message(kind: MessageType, text: &str, xml: Option<&str>) -> OperationResult<Stanza> {
     validate_text(text)?;
     let mut message = Stanza::message(kind);
-    message.set_id(Some(&random_id()?));
+    message.set_id(Some(&new_message_id()?));
     message.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());
     if let Some(xml) = xml {
         message.push(&element(xml)?);

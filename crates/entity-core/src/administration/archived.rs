@@ -1,12 +1,12 @@
 //! The archive of an account or a room, as operators read it.
 
 use crate::archive::{ArchiveIdCipher, ID_KEY_RECORD, aliases};
-use crate::delivery::entry::{EntryDirection, LogEntry};
+use crate::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use crate::delivery::first_id_at;
 use crate::stanza::xep_0203_delay::{parse_timestamp, timestamp};
-use crate::{account_model, protocol, room_model};
+use crate::{Hosts, account_model, protocol, room_model};
 use stentor_engine::{EntityKey, LogId, LogRow, StoreQuery, StoredRecord};
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// A message in an archive.
 #[derive(Clone, Debug)]
@@ -27,6 +27,27 @@ impl ArchivedMessage {
         let author = if let EntryDirection::Groupchat(by) = entry.direction { Some(by) } else { None };
         protocol::strip(&mut stanza).ok()?;
         Some(Self { time: timestamp(entry.at), stanza, author })
+    }
+}
+
+/// The messages of an account's archive with one other address, as the list of chats names it.
+#[derive(Clone, Debug)]
+pub struct ArchivedChat(Jid);
+
+impl ArchivedChat {
+    /// The chat to which a message from this address belongs.
+    pub fn new(with: &Jid, hosts: &Hosts) -> Self {
+        Self(if has_own_chat(with, hosts) { with.clone() } else { with.to_bare().to_jid() })
+    }
+
+    /// The contact under which the log has the chat's entries. The occupants of a room share one.
+    pub fn contact(&self) -> Box<str> {
+        contact(&self.0)
+    }
+
+    /// True if an entry of the log belongs to the chat.
+    pub fn contains(&self, row: &LogRow, hosts: &Hosts) -> bool {
+        LogEntry::parse(&row.value).is_ok_and(|entry| entry.is_in_chat(&self.0, hosts))
     }
 }
 

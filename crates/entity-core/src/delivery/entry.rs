@@ -177,6 +177,13 @@ impl LogEntry {
         if matches!(self.direction, EntryDirection::In(_)) { self.stanza.from() } else { self.stanza.to() }
     }
 
+    /// True if an account's message belongs to the chat with this address. A bare address includes its resources, except
+    /// those that have [their own chats](has_own_chat).
+    pub fn is_in_chat(&self, with: &Jid, hosts: &Hosts) -> bool {
+        self.peer()
+            .is_some_and(|peer| peer == with || peer.bare() == with.as_str() && !has_own_chat(peer, hosts))
+    }
+
     /// The contact by which the entry is found: the other person, or the author in a room.
     fn contact(&self) -> Option<Box<str>> {
         match &self.direction {

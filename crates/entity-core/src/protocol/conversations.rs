@@ -4,11 +4,12 @@ use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:chats:1";
     ListChats = "list" -> ListChatsResponse, ListChatsResponse = "chats", RefreshChats = "refresh" -> (),
+    ReadChat = "read" -> ChatStatus, MuteChat = "mute" -> ChatStatus, ChatStatus = "status",
 }
 
 one_of! {
     /// A request about the list.
-    pub ChatListRequest: ListChats, RefreshChats
+    pub ChatListRequest: ListChats, RefreshChats, ReadChat, MuteChat
 }
 
 /// Brings the list up to date.
@@ -17,6 +18,33 @@ pub struct RefreshChats {
     /// Set if a listener wants the number of unread messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<String>,
+}
+
+/// Marks a chat as read. It needs format level 5.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReadChat {
+    /// The other address.
+    pub with: String,
+    /// The archive id of the last message that is read. `None` for all messages.
+    pub up_to: Option<String>,
+}
+
+/// Mutes a chat, which need not have a message yet. It needs format level 5.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MuteChat {
+    /// The other address.
+    pub with: String,
+    /// The length of the mute. Zero ends it, and `None` is for ever.
+    pub seconds: Option<u64>,
+}
+
+/// A chat after a change.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ChatStatus {
+    /// The number of unread messages.
+    pub unread: u64,
+    /// Until when it is muted, in the format of XEP-0082.
+    pub muted_until: Option<String>,
 }
 
 /// Asks for a page, the newest chat first.

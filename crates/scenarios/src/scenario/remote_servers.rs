@@ -24,6 +24,11 @@ impl Scenario {
         scenario
     }
 
+    /// The settings.
+    pub fn hosts(&self) -> &Hosts {
+        &self.hosts
+    }
+
     /// The settings. They can be changed only before an entity is loaded.
     pub fn hosts_mut(&mut self) -> &mut Hosts {
         std::sync::Arc::make_mut(&mut self.hosts)

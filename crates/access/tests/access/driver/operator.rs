@@ -4,13 +4,14 @@ use super::Driver;
 use crate::actions::Content;
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use stentor_engine::EntityCommand;
+use stentor_engine::{EntityCommand, LogId, QueryResult, StoreQuery};
 use stentor_entities::KINDS;
 use stentor_entity_core::groups::{self, GroupChange, GroupEdit, NewGroupMember};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::transfer::{self, export_page, export_queries};
+use stentor_entity_core::{ArchivedChat, ArchivedMessage};
 use stentor_scenarios::{bare, key};
 use stentor_transfer::{ExportCursor, ImportBatch, TransferMessage, TransferRecord};
 
@@ -79,6 +80,24 @@ impl Driver {
         let response = self.operator_request(account, request.to_iq());
         if let Some(list) = response.as_ref().and_then(ListChatsResponse::from_stanza) {
             self.outputs.push(Output::Api(serde_json::json!(list)));
+        }
+    }
+
+    /// Reads a chat from the store, as `chat.messages` does.
+    pub(super) fn read_chat(&mut self, account: Person, with: Person) {
+        let hosts = self.scenario.hosts();
+        let chat = ArchivedChat::new(&bare(with.jid()).to_jid(), hosts);
+        let contact = Some(chat.contact());
+        let after = LogId(0);
+        let before = LogId::END;
+        let query = StoreQuery::LogBetween { contact, after, before, is_backward: true, limit: 1_000 };
+        let [QueryResult::Log(rows)] = &self.scenario.read(account.jid(), &[query])[..] else {
+            unreachable!()
+        };
+        for message in
+            rows.iter().filter(|row| chat.contains(row, hosts)).filter_map(ArchivedMessage::from_row)
+        {
+            self.outputs.push(Output::Api(String::from_utf8_lossy(&message.stanza.to_bytes()).into()));
         }
     }
 

@@ -204,6 +204,7 @@ impl Driver {
                 self.send_iq(by, "get", account.jid(), "<inbox xmlns='urn:xmpp:inbox:1'/>");
             }
             Action::ListChats { by: Actor::Operator, account } => self.list_chats(account),
+            Action::ReadChat { account, with } => self.read_chat(account, with),
             Action::ExportAccount(person) => self.export(person.jid()),
             _ => unreachable!("{action:?} needs a room"),
         }

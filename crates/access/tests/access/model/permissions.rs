@@ -50,6 +50,7 @@ impl Model {
             Action::Disable { account, is_on } => {
                 self.is_manageable(account) && self.account(account).is_disabled != is_on
             }
+            Action::ReadChat { account, .. } => self.has_account(account),
             Action::RemoveAccount(person) | Action::ExportAccount(person) => self.has_account(person),
             Action::CreateAccount(person) | Action::ImportAccount(person) => {
                 !self.account(person).exists && !self.is_closed(person.domain())

@@ -1,6 +1,6 @@
 //! The tokens that the response to a query may contain, and must contain.
 
-use super::{Destination, Model, Place, Verdict};
+use super::{ChatWith, Destination, Model, Place, Verdict};
 use crate::actions::{Action, Setting};
 use crate::cast::{Device, Person, Room, Token};
 use std::collections::BTreeSet;
@@ -11,6 +11,7 @@ impl Model {
         let verdict = self.verdict(action);
         let tokens = match action {
             Action::ReadArchive { of, .. } => self.tokens_of_archive(of),
+            Action::ReadChat { account, with } => self.tokens_of_chat(account, with),
             Action::ExportAccount(person) => self.tokens_of_export(person),
             Action::ReadRoomArchive { by, room, is_search } => {
                 self.tokens_of_room(room, is_search || self.blocks_anybody_in(by.person, room))
@@ -46,6 +47,13 @@ impl Model {
         let archive = &self.account(person).archive;
         let kept = self.secrets.iter().filter(|(_, secret)| secret.keepers.contains(&person));
         kept.map(|(token, _)| (*token, Verdict::open_if(!archive.contains(token)))).collect()
+    }
+
+    fn tokens_of_chat(&self, person: Person, with: Person) -> Vec<(Token, Verdict)> {
+        let chat = self.account(person).chats.get(&ChatWith::Person(with));
+        let mut tokens = self.tokens_of_archive(person);
+        tokens.retain(|(token, _)| chat.is_some_and(|chat| chat.messages.contains(token)));
+        tokens
     }
 
     fn tokens_of_export(&self, person: Person) -> Vec<(Token, Verdict)> {

@@ -6,6 +6,7 @@
 mod count;
 mod mongooseim;
 mod muting;
+mod operator;
 mod page;
 mod records;
 mod refresh;
@@ -129,6 +130,8 @@ impl AccountListener for ConversationListener {
                 (IqTarget::OwnAccount, mongooseim::CONVERSATION) => mongooseim::handle_conversation,
                 (IqTarget::Operator, RefreshChats::NAMESPACE) => |view, request| match request.decode()? {
                     ChatListRequest::ListChats(list) => page::handle_api_request(view, &list),
+                    ChatListRequest::ReadChat(read) => operator::handle_read(view, read),
+                    ChatListRequest::MuteChat(mute) => operator::handle_mute(view, mute),
                     ChatListRequest::RefreshChats(RefreshChats { ticket }) => {
                         let count = Some(view.summary()?.unread_messages);
                         if let Some(ticket) = &ticket {

@@ -150,14 +150,28 @@ fn with_chat(
     then: fn(&mut ConversationView<'_>, &IqRequest<'_>, ChatRecord) -> HandlerResult,
 ) -> HandlerResult {
     let with = value("jid", request.payload.attribute("jid").or(Some("")), |jid| Jid::parse(jid).ok())?;
-    let name = view.chat_with(&with.ok_or(StanzaCondition::BadRequest)?);
-    let names = view.same_address_chat(&name).into_iter().chain([name]);
-    query_then(vec![ChatRecord::query(names)], move |view, request, rows| {
-        then(view, request, ChatRecord::from_rows(rows.first()).pop().ok_or(StanzaCondition::ItemNotFound)?)
+    load_chat(view, &with.ok_or(StanzaCondition::BadRequest)?, move |view, request, chat| {
+        then(view, request, chat.ok_or(StanzaCondition::ItemNotFound)?)
     })
 }
 
-fn read(chat: ChatRecord, is_read: bool) -> ChatRecord {
+/// Loads the chat with this address, and continues with `then`. A chat without messages has no record.
+pub(super) fn load_chat(
+    view: &ConversationView<'_>,
+    with: &Jid,
+    then: impl FnOnce(&mut ConversationView<'_>, &IqRequest<'_>, Option<ChatRecord>) -> HandlerResult
+    + Send
+    + 'static,
+) -> HandlerResult {
+    let name = view.chat_with(with);
+    let names = view.same_address_chat(&name).into_iter().chain([name]);
+    query_then(vec![ChatRecord::query(names)], move |view, request, rows| {
+        then(view, request, ChatRecord::from_rows(rows.first()).pop())
+    })
+}
+
+/// The chat with all of its messages read, or else marked as unread.
+pub(super) fn read(chat: ChatRecord, is_read: bool) -> ChatRecord {
     // For a room's chat, `last` is a sort position and not a log entry.
     let last = if chat.address() == &*chat.with { chat.last } else { chat.shown };
     match is_read {
@@ -235,9 +249,14 @@ fn change(view: &mut ConversationView<'_>, request: &IqRequest<'_>, old: ChatRec
         chat = read(chat, is_read);
     }
     view.put_chat(Some(&old), Some(&chat))?;
-    let notification = properties(chat_element("x", &chat), CONVERSATION, &chat, now).build();
+    notify_clients(view, &chat);
+    properties_response(chat_element("query", &chat), request, &chat)
+}
+
+/// Sends the properties of a changed chat to all clients.
+pub(super) fn notify_clients(view: &mut ConversationView<'_>, chat: &ChatRecord) {
+    let notification = properties(chat_element("x", chat), CONVERSATION, chat, view.now.unix).build();
     for client in 0..view.clients().len() {
         view.notify(client, [notification.clone()]);
     }
-    properties_response(chat_element("query", &chat), request, &chat)
 }

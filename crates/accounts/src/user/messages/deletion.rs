@@ -12,7 +12,7 @@ use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, StoreQuery, Store
 use stentor_entity_core::Hosts;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::archive::aliases;
-use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
 use stentor_entity_core::stanza::notification_filter::{corrected_id, retracted_id, sender_ids};
@@ -131,10 +131,7 @@ impl Deletion {
     /// The entry in a row, if it belongs to the chat.
     fn parse_entry(&self, row: &LogRow, hosts: &Hosts) -> Option<LogEntry> {
         let entry = LogEntry::parse(&row.value).ok()?;
-        let peer = entry.peer()?;
-        let is_in_chat =
-            *peer == self.with || peer.bare() == self.with.as_str() && !has_own_chat(peer, hosts);
-        is_in_chat.then_some(entry)
+        entry.is_in_chat(&self.with, hosts).then_some(entry)
     }
 
     /// The query for the batch beyond this entry.

@@ -1,5 +1,6 @@
 //! Components, the list of chats, groups, push, reports and scripts.
 
+mod backend;
 mod components;
 mod conversations;
 mod delegation;

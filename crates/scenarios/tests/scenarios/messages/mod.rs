@@ -1,6 +1,7 @@
 //! Messages between accounts: delivery, errors, copies and the archive.
 
 mod archive;
+mod backend;
 mod carbons;
 mod clocks;
 mod deletion;

@@ -1,6 +1,7 @@
 //! The HTTP API, with its tokens and the audit log.
 
 mod accounts;
+mod chat_changes;
 mod chats;
 mod dashboard;
 mod devices;
@@ -9,6 +10,7 @@ mod full_queues;
 mod generated_clients;
 mod history;
 mod limits;
+mod message_ids;
 mod nodes;
 mod removal;
 mod rights;
