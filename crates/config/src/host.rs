@@ -83,6 +83,8 @@ pub struct HostConfig {
     pub room_creators: RoomCreators,
     /// True if a new room stays locked until its creator has configured the room (XEP-0045 10.1).
     pub lock_new_rooms: bool,
+    /// True if a login gets the undelivered messages that are marked as read too.
+    pub replay_read_messages: bool,
     /// True if the host has a PubSub service (XEP-0060).
     pub pubsub: bool,
     /// The domains of the host's PubSub services. An empty list means `pubsub.` followed by the host's domain.
@@ -120,6 +122,7 @@ impl Default for HostConfig {
             rooms_domain: None,
             room_creators: RoomCreators::default(),
             lock_new_rooms: true,
+            replay_read_messages: true,
             pubsub: true,
             pubsub_domain: Vec::new(),
             contact: ContactConfig::default(),
@@ -202,6 +205,10 @@ impl ConfigSection for HostConfig {
             ),
         ),
         live("lock_new_rooms", &FieldBinding(|host: &mut Self| &mut host.lock_new_rooms, BoolRule)),
+        live(
+            "replay_read_messages",
+            &FieldBinding(|host: &mut Self| &mut host.replay_read_messages, BoolRule),
+        ),
         restart("pubsub", &FieldBinding(|host: &mut Self| &mut host.pubsub, BoolRule)),
         restart("pubsub_domain", &FieldBinding(|host: &mut Self| &mut host.pubsub_domain, PubSubDomainsRule)),
         live(

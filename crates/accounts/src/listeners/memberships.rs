@@ -53,7 +53,7 @@ impl AccountListener for RoomMemberships {
         if iq_target != IqTarget::Operator {
             return None;
         }
-        let ListAccountRooms {} = request.decode().ok()?;
+        let ListAccountRooms { .. } = request.decode().ok()?;
         let current =
             account.all_listeners().subscriptions().values().filter(|subscription| !subscription.is_over);
         Some(respond_with(&AccountRooms {
@@ -61,6 +61,7 @@ impl AccountListener for RoomMemberships {
             subscriptions: current
                 .map(|subscription| (subscription.room.clone(), subscription.nick.clone()))
                 .collect(),
+            next: None,
         }))
     }
 

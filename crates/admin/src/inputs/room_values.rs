@@ -59,6 +59,9 @@ const SETTINGS: &[(&str, &str, RoomSettingKind)] = &[
     ("lang", "Language of the discussion", RoomSettingKind::Text),
     ("forwardmentions", "Absent members receive messages that mention them", RoomSettingKind::Flag),
     ("subscribemembers", "Members receive messages without joining the room", RoomSettingKind::Flag),
+    ("hidehistory", "New members cannot read earlier messages", RoomSettingKind::Flag),
+    ("readonly", "Closed (nobody can write)", RoomSettingKind::Flag),
+    ("silentchanges", "Members get no notice when they are added or removed", RoomSettingKind::Flag),
     ("findnickname", "A nickname that is taken is replaced by a similar one", RoomSettingKind::Flag),
     ("avatarpresence", "The room's picture is also announced by presence", RoomSettingKind::Flag),
 ];

@@ -41,8 +41,8 @@ impl Operation for Rooms {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let AccountRooms { addresses, subscriptions } =
-            context.send_request(&self.jid, ListAccountRooms {}).await?;
+        let AccountRooms { addresses, subscriptions, .. } =
+            context.send_request(&self.jid, ListAccountRooms::default()).await?;
         let mut rooms: BTreeSet<String> =
             addresses.into_iter().chain(subscriptions.keys().cloned()).collect();
         // A limited caller must not learn of another tenant's rooms.

@@ -69,7 +69,7 @@ impl Operation for Send {
             }
             Some(EntityKey::User(_) | EntityKey::Domain(_)) => {}
             Some(EntityKey::Room(room)) => {
-                let rooms = context.send_request(&self.from, ListAccountRooms {}).await?;
+                let rooms = context.send_request(&self.from, ListAccountRooms::default()).await?;
                 if !rooms.subscriptions.contains_key(room.as_str()) {
                     return Err(ControlError::refused(format!(
                         "{} does not subscribe to {room}; use `room subscribe` first, or `room post`",

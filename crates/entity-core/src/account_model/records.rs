@@ -15,6 +15,10 @@ pub mod collection {
     pub const ONLINE: Collection = Collection("online");
     /// One record for each installation of a client.
     pub const CLIENTS: Collection = Collection("clients");
+    /// One record for each room that stores something about the account, beyond those that are loaded with it.
+    pub const MEMBERSHIPS: Collection = Collection("memberships");
+    /// One record for each subscription to a room, beyond those that are loaded with the account.
+    pub const SUBSCRIPTIONS: Collection = Collection("subscriptions");
     /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
     /// others still need.
     pub const STATE: Collection = Collection("state");

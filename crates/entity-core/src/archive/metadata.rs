@@ -19,9 +19,9 @@ pub struct MetadataQuery {
 type ArchiveBound = (String, u64);
 
 impl MetadataQuery {
-    /// Starts with the first message.
-    pub(super) fn start() -> (Self, StoreQuery) {
-        (Self { first: None }, between(LogId(0), false))
+    /// Starts with the first message after this entry.
+    pub(super) fn start(after: LogId) -> (Self, StoreQuery) {
+        (Self { first: None }, between(after, false))
     }
 
     /// Continues with the entries that the store has read.

@@ -41,6 +41,11 @@ pub trait ArchiveSource {
     /// nothing to do with the address `with`.
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza>;
 
+    /// The requesting client sees only the entries after this one.
+    fn hidden_until(&self) -> LogId {
+        LogId(0)
+    }
+
     /// True if a query may name this entry as the beginning or the end of a page.
     fn is_position(&self, row: &LogRow) -> bool {
         self.message(row, None).is_some()
@@ -126,7 +131,7 @@ impl ArchiveQuery {
             }
             ("query", _) => Ok(ArchiveStep::Respond(Vec::new(), query_form())),
             ("metadata", IqType::Get) => {
-                let (metadata_query, query) = MetadataQuery::start();
+                let (metadata_query, query) = MetadataQuery::start(archive.hidden_until());
                 Ok(ArchiveStep::Query(Self::Metadata(metadata_query), vec![query]))
             }
             ("metadata", _) => Err(StanzaCondition::NotAllowed.into()),

@@ -76,7 +76,7 @@ impl ArchiveSearch {
             contact: None,
             words: FullTextFilter::default(),
             cursor: None,
-            after: LogId(0),
+            after: archive.hidden_until(),
             before: LogId::END,
             times: 0..=u64::MAX,
             ids: Vec::new(),

@@ -69,6 +69,19 @@ impl ReliableDelivery {
         self.forward_history.last.keys().collect()
     }
 
+    /// The number of senders whose last forward is remembered.
+    pub fn sender_count(&self) -> usize {
+        self.forward_history.last.len()
+    }
+
+    /// Forgets a sender that will never retransmit its forwards up to `settled`, unless it has sent a later one.
+    pub fn forget_sender(&mut self, sender: &BareJid, settled: LogId, effects: &mut Effects) {
+        if self.forward_history.last.get(sender).is_some_and(|last| last.id <= settled.0) {
+            self.forward_history.last.remove(sender);
+            effects.delete(SEEN, sender.as_str());
+        }
+    }
+
     /// Like [`Self::rewrite_after_erase`], but also writes the records of [`SEEN`] again.
     pub fn rewrite_with_history(&mut self, effects: &mut Effects) {
         let forward_history = std::mem::take(&mut self.forward_history);

@@ -8,6 +8,8 @@ pub struct HostProfile {
     pub keep: bool,
     /// The archive setting: if clients can read old messages, and how long those are kept.
     pub archive: ArchiveRetention,
+    /// True if a login gets the undelivered messages that are marked as read too.
+    pub replays_read: bool,
     /// Contact addresses for abuse, support and so on (XEP-0157): each field with its addresses.
     pub contacts: Vec<(String, Vec<String>)>,
     /// True if accounts may be made in-band (XEP-0077).
@@ -43,6 +45,7 @@ impl Default for HostProfile {
         Self {
             keep: true,
             archive: ArchiveRetention::Off,
+            replays_read: true,
             contacts: Vec::new(),
             registration: false,
             users_invite: false,

@@ -69,6 +69,9 @@ pub struct UserLimits {
     pub unacknowledged_stanzas_max: usize,
     /// The total size in bytes of the stanzas that a client has not acknowledged.
     pub unacknowledged_bytes_max: usize,
+    /// Subscriptions, and memberships in rooms, that are loaded with the account. Further ones are read when they are
+    /// needed, so that the cost of a login does not grow with them.
+    pub preloaded_rooms_max: usize,
 }
 
 /// The limits without a configuration. The configuration takes its defaults from here.
@@ -88,6 +91,7 @@ impl Default for UserLimits {
             push_resume_seconds: 3 * 24 * 3_600,
             unacknowledged_stanzas_max: 1_000,
             unacknowledged_bytes_max: 256 * 1024,
+            preloaded_rooms_max: 32,
         }
     }
 }

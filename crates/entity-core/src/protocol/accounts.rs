@@ -167,9 +167,13 @@ as_json! { "urn:stentor:memberships:1";
     ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
 }
 
-/// Asks for the rooms to which the account belongs.
-#[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct ListAccountRooms {}
+/// Asks for a page of the rooms to which the account belongs.
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct ListAccountRooms {
+    /// The page begins after this address. The previous release ignores it, and lists all rooms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
 
 /// Asks for the account's groups.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
@@ -183,6 +187,9 @@ pub struct AccountRooms {
     /// Its nickname in each room to which it subscribes.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub subscriptions: std::collections::BTreeMap<String, String>,
+    /// The last address of the page, if further ones may follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
 }
 
 /// The groups of an account.

@@ -11,6 +11,7 @@ mod element;
 pub mod accounts;
 pub mod archive;
 pub mod conversations;
+pub mod declarations;
 pub mod groups;
 pub mod invitations;
 pub mod nodes;

@@ -1,6 +1,7 @@
 //! Requests of operators that several kinds of entity handle, and the other values that are sent as JSON.
 
 use super::accounts::CreateExternalAccount;
+use super::declarations::RoomDeclaration;
 use super::rooms::CreateRoom;
 use super::{
     ADMIN, DOMAINS, FieldCodec, FlagAttribute, InternalElement, SortedJsonContent, TextChildren, TextContent,
@@ -10,9 +11,10 @@ use crate::admin_tasks::reports::UserReport;
 use crate::administration::ledger::{LedgerContent, LedgerRequest};
 use crate::submission::StanzaSubmission;
 use crate::{registry, webhooks};
+use stentor_engine::LogId;
 use stentor_transfer::{ImportBatch, ImportProgress};
 use stentor_xml::{ElementBuilder, ElementRef};
-use stentor_xmpp::{IqType, Stanza, StanzaKind};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaKind};
 
 const ADMIN_TASKS: &str = "urn:stentor:chores:1";
 const TRANSFER: &str = "urn:stentor:transfer:1";
@@ -43,6 +45,8 @@ elements! { WEBHOOKS;
     MissedMessagesRequest = "missed" { nick: String, id: String, is_inclusive: bool = "inclusive" }
     /// From the room to that account: the messages, as XML.
     MissedMessages = "missed-messages" { all: Vec<String> = TextChildren("stanza", WEBHOOKS) }
+    /// Beside a request for claims: an event names this absent member for the message `id` if the scripts agree.
+    PendingAbsence = "absent" { id: LogId, by: BareJid }
     /// From any entity to a webhook's queue.
     WebhookEventEnvelope = "event" { event: Option<webhooks::WebhookEvent> = SortedJsonContent }
     /// From the webhook worker or an operator to the queue.
@@ -57,7 +61,7 @@ elements! { DOMAINS;
 
 one_of! {
     /// A request to which an account, a room or a node responds with a plain reply, even if it does not exist.
-    pub DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, OnBehalfRequest
+    pub DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, RoomDeclaration, OnBehalfRequest
 }
 
 impl<C: LedgerContent> InternalElement for LedgerRequest<C> {

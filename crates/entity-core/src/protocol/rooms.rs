@@ -15,7 +15,9 @@ elements! { NS;
     CreateRoom = "found" -> () { owner: BareJid }
     /// From a room to an account: whether the room stores something about it.
     RoomMembershipNotice = "belongs" { is: bool }
-    /// From an account to such a room: it was removed.
+    /// From a room to an account: the room will never retransmit its reliable messages up to this one.
+    ForwardsSettled = "settled" { id: LogId }
+    /// From an account to a room that stores something about it: it was removed.
     RoomUserRemoval = "removed" {}
     /// In an account's retraction: when an earlier account with its name was removed, in milliseconds since 1970 UTC.
     /// Older messages are not its own.

@@ -1,13 +1,19 @@
 //! Between a room and the account of a subscriber ([decision 0042](../../../../docs/decisions/0042-subscribers.md)).
 
 use super::TextContent;
+use crate::account_model::collection::{STATE, SUBSCRIPTIONS};
 use crate::archive::ArchiveIdCipher;
+use crate::stored;
 use serde::{Deserialize, Serialize};
-use stentor_engine::LogId;
+use stentor_engine::{LogId, QueryResult, StoreQuery};
 use stentor_xmpp::{BareJid, Jid};
 
 /// The namespace of these elements.
 pub const NS: &str = "urn:stentor:subscriptions:1";
+/// The prefix of the name of each subscription that is loaded with its account, in the collection `state`.
+pub const SUBSCRIPTION_PREFIX: &str = "subscription ";
+/// An attribute of a backend's request to subscribe: a subscriber keeps the nodes that it has.
+pub const KEEP_NODES_ATTRIBUTE: &str = "keep-nodes";
 
 /// An account's subscription to a room. The room sends it as a reliable message, and the account stores it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,6 +29,9 @@ pub struct RoomSubscription {
     /// The parts of `log` during which the account did not subscribe, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<SubscriptionGap>,
+    /// Set while it is open whether the person has missed the messages after this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecided_after: Option<u64>,
 }
 
 /// The messages between the end of a subscription and the start of the next: those after `after`, up to `last`.
@@ -35,6 +44,27 @@ pub struct SubscriptionGap {
 }
 
 impl RoomSubscription {
+    /// The queries for an account's subscription to this room. See [`Self::from_results`].
+    pub fn queries(room: &BareJid) -> Vec<StoreQuery> {
+        vec![
+            StoreQuery::Record { collection: STATE, key: format!("{SUBSCRIPTION_PREFIX}{room}").into() },
+            StoreQuery::Record { collection: SUBSCRIPTIONS, key: room.as_str().into() },
+        ]
+    }
+
+    /// Parses the results of [`Self::queries`].
+    pub fn from_results(results: &[QueryResult]) -> Option<Self> {
+        results.iter().find_map(|result| match result {
+            QueryResult::Record(Some(record)) => stored::decode(&record.value),
+            _ => None,
+        })
+    }
+
+    /// True if no client has acknowledged some of its messages.
+    pub fn has_undelivered(&self) -> bool {
+        self.log.position < self.log.last
+    }
+
     /// Moves a position in the room's log past the gaps that it has reached.
     pub fn skip_gaps(&self, position: u64) -> u64 {
         self.gaps.iter().fold(position, |at, gap| if gap.after <= at { at.max(gap.last) } else { at })
@@ -88,7 +118,8 @@ elements! { NS;
     PendingSubscription = "pending" { request: String = TextContent }
     /// Beside a request for claims: the room subscribes this member if the scripts agree.
     PendingMember = "member" { actor: Option<Jid>, is_announced: bool }
-    /// Beside a subscriber's claims: the subscription ends if the scripts refuse the person now.
+    /// Beside an account's claims, which have changed, or whose account is new or enabled again. A subscription ends if
+    /// the scripts refuse the person now. A member who waits for a subscription gets it if they agree.
     SubscriberCheck = "check" {}
 }
 

@@ -23,12 +23,15 @@ pub struct AffiliationRecord {
     /// True if the person is a member only because somebody has invited him, and has not entered yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_invited: bool,
+    /// In a room that hides its history: the last message that the person may not read. Otherwise zero.
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
+    pub joined_after: u64,
 }
 
 impl AffiliationRecord {
     /// An affiliation without a nickname or a reason.
     pub fn new(affiliation: RoomAffiliation) -> Self {
-        Self { v: 1, affiliation, nick: None, reason: None, is_invited: false }
+        Self { v: 1, affiliation, nick: None, reason: None, is_invited: false, joined_after: 0 }
     }
 }
 

@@ -5,6 +5,7 @@ use super::privileges::OccupantRole;
 use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use stentor_engine::{FormatLevel, LevelTooLowError};
 use stentor_xmpp::{StanzaCondition, StanzaError};
 use subtle::ConstantTimeEq;
 
@@ -106,6 +107,15 @@ pub struct RoomConfig {
     /// The URI of the node that belongs to the room, such as its space (XEP-0503).
     #[serde(skip_serializing_if = "String::is_empty")]
     pub node_uri: String,
+    /// True if people can read only the messages from the time since they joined.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hides_history: bool,
+    /// True if nobody can write in the room. A backend can still post.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_read_only: bool,
+    /// True if changes of membership and the room's end cause no invitation, and no text of the server.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_silent_changes: bool,
 }
 
 impl Default for RoomConfig {
@@ -139,6 +149,9 @@ impl Default for RoomConfig {
             archive_days: 0,
             subscribes_members: false,
             node_uri: String::new(),
+            hides_history: false,
+            is_read_only: false,
+            has_silent_changes: false,
         }
     }
 }
@@ -252,6 +265,21 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
         "{urn:stentor:room-config:0}subscribemembers",
         "Members receive messages without joining (MucSub)",
         FieldAccessor::Flag(|config| &mut config.subscribes_members),
+    ),
+    (
+        "{urn:stentor:room-config:0}hidehistory",
+        "New members cannot read earlier messages",
+        FieldAccessor::Flag(|config| &mut config.hides_history),
+    ),
+    (
+        "{urn:stentor:room-config:0}readonly",
+        "Closed (nobody can write)",
+        FieldAccessor::Flag(|config| &mut config.is_read_only),
+    ),
+    (
+        "{urn:stentor:room-config:0}silentchanges",
+        "Members get no notice when they are added or removed",
+        FieldAccessor::Flag(|config| &mut config.has_silent_changes),
     ),
     (
         "muc#roomconfig_pubsub",
@@ -454,6 +482,20 @@ impl RoomConfig {
             notes.push("its password cannot be used, so the room is made members-only".to_owned());
         }
         config
+    }
+
+    /// Checks that the previous release, which may still serve the room, would not ignore one of the settings.
+    ///
+    /// # Errors
+    /// A setting needs a higher format level than this one.
+    pub fn check_level(&self, level: FormatLevel) -> Result<(), LevelTooLowError> {
+        if self.hides_history || self.is_read_only || self.has_silent_changes {
+            level.require(
+                FormatLevel::NEWEST,
+                "each of the settings hidehistory, readonly and silentchanges",
+            )?;
+        }
+        Ok(())
     }
 
     /// Occupants that the room admits. Owners and admins may exceed this (7.2.9).

@@ -22,14 +22,14 @@ fn short_name(name: &str) -> &str {
 /// # Errors
 /// A sentence that names an unknown setting, or an invalid value.
 pub fn room_defaults(changes: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>, String> {
-    let fields = default_config(changes)?.fields().into_iter();
+    let fields = default_config(RoomConfig::default(), changes)?.fields().into_iter();
     let all = fields.map(|field| (short_name(field.name).to_owned(), field.values.join(", ")));
     Ok(all.filter(|(name, _)| !PER_ROOM_SETTINGS.contains(&name.as_str())).collect())
 }
 
-/// The configuration of a new room, after the operator's changes to the defaults.
-pub fn default_config(changes: &BTreeMap<String, String>) -> Result<RoomConfig, String> {
-    apply_changes(RoomConfig::default(), changes, &PER_ROOM_SETTINGS)
+/// The configuration of a new room: `base` with the operator's changes to the defaults.
+pub fn default_config(base: RoomConfig, changes: &BTreeMap<String, String>) -> Result<RoomConfig, String> {
+    apply_changes(base, changes, &PER_ROOM_SETTINGS)
 }
 
 /// A configuration with these changes, of which none may be `excluded`.

@@ -46,14 +46,7 @@ impl RoomMessage {
 
     /// True if newcomers get it. A read marker or a receipt would take the place of a message that people read.
     pub fn is_history(&self) -> bool {
-        let is_read = |namespace: &str, name: &str| match namespace {
-            ns::MARKERS | ns::RECEIPTS | ns::CHAT_STATES | ns::HINTS => false,
-            ns::STANZA_IDS | ns::OCCUPANT_ID | ns::DELAY => false,
-            _ => (namespace, name) != (ns::CLIENT, "thread"),
-        };
-        self.stanza.children().any(|child| is_read(child.namespace, child.name))
-            && !is_subject(&self.stanza)
-            && !self.is_retracted()
+        has_content(&self.stanza) && !is_subject(&self.stanza) && !self.is_retracted()
     }
 
     /// True if only a tombstone is left of it.
@@ -67,6 +60,16 @@ impl RoomMessage {
         xep_0203_delay::stamp(&mut stanza, room.as_str(), self.at);
         stanza
     }
+}
+
+/// True if a message has something for people to read, unlike a read marker, a receipt or a typing notification.
+pub fn has_content(stanza: &Stanza) -> bool {
+    let is_read = |namespace: &str, name: &str| match namespace {
+        ns::MARKERS | ns::RECEIPTS | ns::CHAT_STATES | ns::HINTS => false,
+        ns::STANZA_IDS | ns::OCCUPANT_ID | ns::DELAY => false,
+        _ => (namespace, name) != (ns::CLIENT, "thread"),
+    };
+    stanza.children().any(|child| is_read(child.namespace, child.name))
 }
 
 /// True if a message sets the subject: it has a subject, but neither a body nor a thread (XEP-0045 8.1).

@@ -95,6 +95,11 @@ pub fn notification_kind(own: &BareJid, stanza: &Stanza) -> Option<NotificationK
     }
 }
 
+/// True for an invitation that a room passes on (XEP-0045 7.8.2).
+pub fn is_mediated_invitation(stanza: &Stanza) -> bool {
+    stanza.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some())
+}
+
 /// The reason for notifying a person of a message from somebody else. `None` if it causes no notification.
 pub fn message_notification_kind(stanza: &Stanza) -> Option<NotificationKind> {
     match stanza.message_type() {
@@ -131,10 +136,9 @@ pub fn message_notification_kind(stanza: &Stanza) -> Option<NotificationKind> {
             })
         })
     };
-    let is_invitation =
-        || stanza.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some());
-    notification_kind
-        .or_else(|| (has_text() || is_encrypted() || is_invitation()).then_some(NotificationKind::Message))
+    notification_kind.or_else(|| {
+        (has_text() || is_encrypted() || is_mediated_invitation(stanza)).then_some(NotificationKind::Message)
+    })
 }
 
 #[cfg(test)]

@@ -33,6 +33,11 @@ pub fn encode_sorted(value: &impl Serialize) -> String {
     serde_json::json!(value).to_string()
 }
 
+/// True for a number that `skip_serializing_if` leaves out of a record.
+pub fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
 /// Decodes a JSON value that has passed [`validate`]. `None` if it is damaged.
 pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     serde_json::from_slice(value).ok()

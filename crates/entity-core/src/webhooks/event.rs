@@ -31,8 +31,12 @@ pub enum WebhookEventKind {
     RoomMessage,
     /// A room has a new subject.
     RoomSubject,
-    /// Members of a room have missed a message.
+    /// Members of a room were not in it when it got a message.
     RoomMessageOffline,
+    /// One person has missed a room's message, which would wake their phone.
+    RoomMessageMissed,
+    /// Somebody's affiliation with a room has changed.
+    RoomMembership,
     /// A room was opened.
     RoomCreated,
     /// A room has ended.
@@ -64,6 +68,8 @@ impl WebhookEventKind {
         ("room.message", Self::RoomMessage),
         ("room.subject", Self::RoomSubject),
         ("room.message.offline", Self::RoomMessageOffline),
+        ("room.message.missed", Self::RoomMessageMissed),
+        ("room.membership", Self::RoomMembership),
         ("room.created", Self::RoomCreated),
         ("room.destroyed", Self::RoomDestroyed),
         ("item.published", Self::ItemPublished),
@@ -94,6 +100,8 @@ impl WebhookEventKind {
                 | Self::MessageSent
                 | Self::RoomMessage
                 | Self::RoomSubject
+                | Self::RoomMessageMissed
+                | Self::RoomMembership
                 | Self::PepPublished
         )
     }

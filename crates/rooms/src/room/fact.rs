@@ -3,7 +3,7 @@
 use stentor_engine::LogId;
 use stentor_entity_core::room_model::{RoomAffiliation, RoomMessage};
 use stentor_entity_core::webhooks::EventDraft;
-use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, StanzaError};
 
 /// Something that has happened in a room.
 #[derive(Clone, Copy)]
@@ -22,8 +22,16 @@ pub(crate) enum RoomFact<'a> {
     RulesChanged,
     /// The affiliations of an earlier import are about to be deleted.
     ImportDiscarded,
-    /// A moderator has kicked this person, or an operator has banned them from the server.
+    /// A moderator has kicked this person.
     Kicked(&'a BareJid),
+    /// An operator has banned this person from the server.
+    Banned(&'a BareJid),
+    /// This person has changed from one nickname to another. Without `before`, the change applies to any.
+    Renamed { user: &'a BareJid, before: Option<&'a str>, nick: &'a str },
+    /// This account has reported that its claims or its status have changed.
+    AccountChanged(&'a BareJid),
+    /// The recipient has rejected the reliable message with this id in the outbox.
+    Rejected { id: LogId, message: &'a Stanza, error: &'a StanzaError },
     /// This client has entered, and has got the subject.
     Entered(&'a FullJid),
     /// The presence of these nicknames has changed in this event.

@@ -50,6 +50,11 @@ pub(crate) trait RoomListener: Default + Send + 'static {
         true
     }
 
+    /// True if it has work that a crash must not leave undone until the room's next event.
+    fn must_resume(_: &RoomView<'_, Self>) -> bool {
+        false
+    }
+
     /// May intercept an IQ, or a message from a bare address, before the room handles it, even if the room does not exist.
     fn intercept(_: &mut RoomView<'_, Self>, _: &Stanza) -> bool {
         false
@@ -168,6 +173,12 @@ impl Room {
         let mut are_idle = self.parked.is_empty();
         each!(L => are_idle &= self.listeners.get().is_none_or(L::is_idle));
         are_idle
+    }
+
+    pub(super) fn has_listener_to_resume(&mut self, now: Now, effects: &mut Effects) -> bool {
+        let mut must_resume = false;
+        each!(L => must_resume |= L::must_resume(&RoomView::new(self, now, effects)));
+        must_resume
     }
 
     pub(super) fn offer_to_listeners(&mut self, now: Now, iq: &Stanza, effects: &mut Effects) -> bool {

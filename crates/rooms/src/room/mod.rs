@@ -27,7 +27,7 @@ pub(crate) use fact::RoomFact;
 pub(crate) use lifecycle::RoomLifecycle;
 pub(crate) use listener::RoomListener;
 pub(crate) use occupants::JoinRequest;
-pub(crate) use readers::{RoomSubscriber, RoomSubscribers};
+pub(crate) use readers::{RoomSubscriber, RoomSubscribers, WaitingMember};
 pub(crate) use requests::RoomRequest;
 pub(crate) use rights::{AccessKind, AccessRequest, Participant, check_role_change};
 pub(crate) use stentor_entity_core::stanza::response::IqResponse;
@@ -45,7 +45,7 @@ use occupants::{
     VisibilityUpdate,
 };
 use readers::{CatchUpReads, LaggingClients, RemoteReaders, UnreportedEntries};
-use rights::{AffiliationTable, VoiceTable};
+use rights::{AffiliationTable, NoticeStyle, VoiceTable};
 use std::sync::Arc;
 use stentor_engine::{
     Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome, ForwardedStanza,
@@ -133,6 +133,8 @@ pub struct Room {
     missed: LaggingClients,
     listeners: ListenerStates,
     parked: LazyBox<ParkedStanzas>,
+    /// Set for one event, if its notices do not follow the configuration.
+    notice_style: Option<Box<NoticeStyle>>,
     /// False until the participants were checked against the current bans, block lists and scripts.
     are_rules_applied: bool,
     /// The store could not be read, so the room decides nothing.
@@ -184,6 +186,7 @@ impl Entity for Room {
             missed: LaggingClients::default(),
             listeners: ListenerStates::default(),
             parked: LazyBox::default(),
+            notice_style: None,
             are_rules_applied: false,
             is_unreadable: false,
         };
@@ -221,7 +224,8 @@ impl Entity for Room {
         self.record_changes(now, changed, effects);
         self.emit_fact(now, RoomFact::EventHandled, effects);
         self.release_responses(effects);
-        self.report_settled(effects);
+        self.notice_style = None;
+        self.report_settled(now, effects);
         self.delivery.record_skew(effects);
     }
 
@@ -291,10 +295,7 @@ impl Room {
         match event {
             EntityEvent::Forward(forward) => self.handle_forward(now, forward, effects),
             EntityEvent::Relay(stanza) => _ = self.handle_stanza(now, stanza, effects),
-            EntityEvent::Confirm(confirm) => {
-                self.delivery.on_confirm(now, confirm, effects);
-                self.clear_settled_relays(now, effects);
-            }
+            EntityEvent::Confirm(confirm) => self.on_confirm(now, confirm, effects),
             EntityEvent::Rows(token, rows) => match self.queries.complete(token) {
                 Some(RoomQuery::Archive(archive_query)) => {
                     self.resume_archive_query(*archive_query, rows, effects)

@@ -5,7 +5,7 @@ use super::lifecycle::RoomLifecycle;
 use super::listener::{RoomListener, listener_index};
 use super::messages::RoomHistory;
 use super::occupants::{Occupant, OccupantTable, PresenceDetails};
-use super::rights::AffiliationTable;
+use super::rights::{AffiliationTable, NoticeStyle};
 use super::{JoinRequest, Participant, Room, RoomFact, RoomQuery, RoomRequest, RoomSubscribers};
 use crate::room::rights::OccupantPrivileges;
 use std::cell::OnceCell;
@@ -131,6 +131,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.subscribers()
     }
 
+    /// How long the room keeps its messages.
+    pub(crate) fn archive_retention(&self) -> stentor_entity_core::ArchiveRetention {
+        self.room.archive_retention()
+    }
+
     /// The last messages that people read.
     pub(crate) fn history(&self) -> &RoomHistory {
         &self.room.history
@@ -166,9 +171,24 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.usual_nick(user)
     }
 
-    /// A notice that waits for a person who is offline. With a text, it also wakes phones.
-    pub(crate) fn stored_notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
-        self.room.stored_notice(to, payload, text)
+    /// The first free one of this nickname and those with a number behind it.
+    pub(crate) fn free_nick(&self, nick: &str, user: &BareJid) -> String {
+        super::rights::numbered_nick(nick, |nick| self.is_nick_taken(nick, user))
+    }
+
+    /// The last message that this person may not read.
+    pub(crate) fn hidden_until(&self, user: &BareJid) -> LogId {
+        self.room.hidden_until(user)
+    }
+
+    /// A notice of a change. With a text, it wakes phones.
+    pub(crate) fn notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
+        self.room.notice(to, payload, text)
+    }
+
+    /// True if the changes of this event are announced only to connected clients.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.room.notice_style() == NoticeStyle::Silent
     }
 
     /// The notice that the room has ended.
@@ -246,6 +266,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         let room = &mut *self.room;
         room.delivery.post(self.now, EntityKey::Service(room.jid.to_domain()), report, self.out.effects);
         room.parked_responses.await_report(room.delivery.tail(), &room.hosts, self.out.effects);
+    }
+
+    /// Reports one of this listener's own facts to all listeners.
+    pub(crate) fn emit(&mut self, fact: RoomFact<'_>) {
+        self.room.emit_fact(self.now, fact, self.out.effects);
     }
 
     /// Notifies the listeners of an event, and sends it to each webhook that wants it.

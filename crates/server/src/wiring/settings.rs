@@ -132,6 +132,7 @@ fn profile(host: &HostConfig) -> HostProfile {
         has_rooms: host.rooms,
         room_creators: host.room_creators,
         locks_new_rooms: host.lock_new_rooms,
+        replays_read: host.replay_read_messages,
         has_nodes: host.pubsub,
         further_node_domains: host.pubsub_domain.iter().skip(1).map(|name| name.as_str().into()).collect(),
         uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days },

@@ -4,6 +4,7 @@ use super::room::RoomMucSubView;
 use crate::room::{RoomLifecycle, RoomSubscriber};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::{
     RoomLogRange, RoomSubscription, RoomSubscriptionEnd, SubscriptionActor,
 };
@@ -24,6 +25,8 @@ const SUBSCRIBERS_MAX: usize = 10_000;
 pub(super) enum ChangeNotice {
     /// Nothing. A client has asked for the change, or an import makes it.
     None,
+    /// An event for the connected apps.
+    Transient,
     /// An event for apps. It follows a change of membership, which has its own notice.
     Event,
     /// An event with a text, which wakes phones.
@@ -45,9 +48,11 @@ impl RoomMucSubView<'_> {
 
     /// Stores a new or changed subscriber, whose account learns of it by [`Self::send_subscription`].
     pub(super) fn store_subscriber(&mut self, user: &BareJid, nick: String, nodes: u16) {
-        if self.all.all().is_empty() {
+        if !self.has_people() {
             self.record_scripts();
         }
+        self.stop_waiting(user);
+        let joined_after = self.hidden_until(user).0;
         let confirmed =
             self.all.all().get(user).map_or(self.last_message(), |subscriber| subscriber.confirmed);
         if self.is_suspended(user) {
@@ -55,8 +60,32 @@ impl RoomMucSubView<'_> {
         }
         self.put_subscriber(
             user,
-            RoomSubscriber { person: user.to_string(), nick, nodes, suspended_after: None, confirmed },
+            RoomSubscriber {
+                person: user.to_string(),
+                nick,
+                nodes,
+                suspended_after: None,
+                joined_after,
+                confirmed,
+                sent: LogId(0),
+            },
         );
+    }
+
+    /// Gives a subscriber another nickname. With `before`, only if the subscription has that one.
+    pub(super) fn rename_subscriber(&mut self, user: &BareJid, before: Option<&str>, nick: &str) {
+        let Some(subscriber) = self.all.all().get(user).cloned() else { return };
+        if subscriber.nick == nick || before.is_some_and(|before| before != subscriber.nick) {
+            return;
+        }
+        // The account of an unchecked subscriber must not learn where the log ends.
+        let is_sent = !self.all.unchecked.contains_key(user);
+        // A subscription that the account has not accepted yet would be accepted without its actor.
+        let is_accepted = !self.delivery().is_unconfirmed(subscriber.sent);
+        self.put_subscriber(user, RoomSubscriber { nick: nick.to_owned(), ..subscriber });
+        if is_sent && is_accepted {
+            self.send_subscription(user, None, ChangeNotice::None);
+        }
     }
 
     pub(super) fn put_subscriber(&mut self, user: &BareJid, subscriber: RoomSubscriber) {
@@ -66,19 +95,41 @@ impl RoomMucSubView<'_> {
 
     /// Sends a subscription to its account. If somebody else has asked for it, the account may decline it.
     pub(super) fn send_subscription(&mut self, user: &BareJid, actor: Option<&Jid>, notice: ChangeNotice) {
+        self.send_subscription_since(self.last_message(), user, actor, notice);
+    }
+
+    /// Like [`Self::send_subscription`], for a new subscription that includes the messages after `start`.
+    pub(super) fn send_subscription_since(
+        &mut self,
+        start: LogId,
+        user: &BareJid,
+        actor: Option<&Jid>,
+        notice: ChangeNotice,
+    ) {
         let Some(RoomSubscriber { nick, nodes, .. }) = self.all.all().get(user).cloned() else { return };
         let last = self.last_message().0;
-        let log = RoomLogRange { ids: self.ids().for_reader(), nodes, start: last, last, position: last };
+        let start = start.max(self.hidden_until(user)).0.min(last);
+        let log = RoomLogRange { ids: self.ids().for_reader(), nodes, start, last, position: start };
         let text = format!("You now get the messages of the room {}.", self.jid());
         let mut message = self.change_notice(user, ("subscribe", &nick), notice, &text);
         let room = self.jid().to_string();
-        message.push(&RoomSubscription { room, nick, is_over: false, log, gaps: Vec::new() }.to_element());
+        let subscription =
+            RoomSubscription { room, nick, is_over: false, log, gaps: Vec::new(), undecided_after: None };
+        message.push(&subscription.to_element());
         if let Some(actor) = actor
             && actor.bare() != user.as_str()
         {
             message.push(&SubscriptionActor { jid: actor.clone() }.to_element());
         }
         self.post([(EntityKey::User(user.clone()), message)]);
+        let sent = self.delivery().tail();
+        self.all.record_sent(user, sent);
+    }
+
+    /// Ends a subscription on purpose, so that a member does not get another one.
+    pub(super) fn opt_out(&mut self, user: BareJid, notice: ChangeNotice) {
+        self.stop_waiting(&user);
+        self.unsubscribe([user], notice);
     }
 
     /// Ends the subscriptions of these people. They still get the messages up to now, unless the room has ended.
@@ -119,6 +170,7 @@ impl RoomMucSubView<'_> {
 
     /// Ends all subscriptions.
     pub(super) fn unsubscribe_all(&mut self, notice: ChangeNotice) {
+        self.stop_all_waiting();
         let users: Vec<_> = self.all.all().keys().cloned().collect();
         self.unsubscribe(users, notice);
     }
@@ -127,7 +179,7 @@ impl RoomMucSubView<'_> {
     pub(super) fn unsubscribe_excluded(&mut self) {
         let users: Vec<_> =
             self.all.all().keys().filter(|user| self.check_access(user).is_err()).cloned().collect();
-        self.unsubscribe(users, ChangeNotice::Text);
+        self.interrupt(users, SubscriptionObstacle::Excluded);
     }
 
     /// A message to an account, with the notice for its clients.
@@ -141,10 +193,14 @@ impl RoomMucSubView<'_> {
         let element =
             ElementBuilder::new(change, ns::MUCSUB).attr("jid", user.as_str()).attr("nick", nick).build();
         let event = mucsub::event_element(MucSubNode::Subscribers, None, &element);
+        let message = Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user);
         match notice {
-            ChangeNotice::None => Stanza::message(MessageType::Normal).with_from(self.jid()).with_to(user),
-            ChangeNotice::Event => self.stored_notice(user, &event, None),
-            ChangeNotice::Text => self.stored_notice(user, &event, Some(text)),
+            ChangeNotice::None => message,
+            ChangeNotice::Transient => {
+                message.with(&event).with(&ElementBuilder::new("no-store", ns::HINTS).build())
+            }
+            ChangeNotice::Event => self.notice(user, &event, None),
+            ChangeNotice::Text => self.notice(user, &event, Some(text)),
         }
     }
 }

@@ -1,14 +1,16 @@
 //! Subscriptions that follow affiliations: the setting that subscribes a room's members, a member's registration, and
-//! the loss of access.
+//! the loss of access. A member who cannot be subscribed at once [waits](super::waiting).
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
-use crate::room::{AccessKind, RoomLifecycle};
+use crate::room::{AccessKind, RoomLifecycle, WaitingMember};
+use stentor_engine::LogId;
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::PendingMember;
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_entity_core::stanza::mucsub::MucSubNode;
-use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaErrorType};
 
 impl RoomMucSubView<'_> {
     /// Subscribes the members of a room that has just opened.
@@ -32,34 +34,41 @@ impl RoomMucSubView<'_> {
             self.put_progress();
         }
         if !is_on {
+            self.stop_all_waiting();
             return;
         }
         let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin, RoomAffiliation::Member].into_iter();
         let members = ranks.flat_map(|rank| self.affiliations().list(rank)).map(|(user, _)| user.clone());
-        let pending = PendingMember { actor: actor.cloned(), is_announced };
         for user in members.collect::<Vec<_>>() {
-            self.begin_member(&user, &pending);
+            let member = self.new_member(&user, actor, is_announced);
+            self.begin_member(&user, member);
         }
     }
 
-    /// Begins or ends subscriptions after the affiliation of a person or a domain has changed.
+    /// Begins or ends subscriptions after the affiliation of a person or a domain was set.
     pub(super) fn follow_affiliation(
         &mut self,
         user: &BareJid,
         before: RoomAffiliation,
         actor: Option<&Jid>,
     ) {
-        let was_member = before > RoomAffiliation::None;
-        let is_member = self.affiliations().accepted(user) > RoomAffiliation::None;
         if user.local().is_none() {
             self.unsubscribe_excluded();
-        } else if self.check_access(user).is_err() || self.subscribes_members() && was_member && !is_member {
+            return;
+        }
+        let was_member = before > RoomAffiliation::None;
+        let is_member = self.affiliations().accepted(user) > RoomAffiliation::None;
+        if self.check_access(user).is_err() || self.subscribes_members() && was_member && !is_member {
             self.unsubscribe(
                 [user.clone()],
                 if was_member { ChangeNotice::Event } else { ChangeNotice::Text },
             );
-        } else if !was_member {
-            self.begin_member(user, &PendingMember { actor: actor.cloned(), is_announced: true });
+        }
+        if was_member && is_member {
+            self.retry_member(user);
+        } else {
+            let member = self.new_member(user, actor, true);
+            self.begin_member(user, member);
         }
     }
 
@@ -67,36 +76,88 @@ impl RoomMucSubView<'_> {
         self.config().subscribes_members && matches!(self.lifecycle(), RoomLifecycle::Open)
     }
 
+    /// True if the setting applies to this person, wherever the account is.
+    pub(super) fn is_subscribed_as_member(&self, user: &BareJid) -> bool {
+        self.subscribes_members() && self.affiliations().accepted(user) > RoomAffiliation::None
+    }
+
+    /// True if the room never subscribes this address by itself. An account of another tenant has to ask, or one customer
+    /// could send pushes to the users of another.
+    pub(super) fn is_foreign(&self, user: &BareJid) -> bool {
+        user.local().is_none()
+            || self.hosts().get(user.domain()).is_none()
+            || self.hosts().are_different_tenants(user.domain(), self.jid().domain())
+    }
+
+    /// True if the setting applies to this person, who is no subscriber.
+    pub(super) fn lacks_subscription(&self, user: &BareJid) -> bool {
+        self.is_subscribed_as_member(user) && !self.is_foreign(user) && !self.all.all().contains_key(user)
+    }
+
+    /// A member who is to get the messages from now on.
+    fn new_member(&self, user: &BareJid, actor: Option<&Jid>, is_announced: bool) -> WaitingMember {
+        WaitingMember {
+            person: user.to_string(),
+            obstacle: SubscriptionObstacle::Undecided,
+            after: Some(self.last_message().0),
+            actor: actor.map(Jid::to_string),
+            is_announced: is_announced && !self.is_silent(),
+        }
+    }
+
     /// Subscribes a member, after asking the scripts if there are any.
-    fn begin_member(&mut self, user: &BareJid, pending: &PendingMember) {
-        if !self.can_subscribe_member(user) {
+    pub(super) fn begin_member(&mut self, user: &BareJid, member: WaitingMember) {
+        if !self.check_member(user, &member) {
             return;
         }
-        if self.needs_claims() {
-            self.request_claims(user, &pending.to_element());
-        } else {
-            self.subscribe_member(user, pending);
+        if !self.needs_claims() {
+            self.subscribe_member(user, &member);
+            return;
         }
+        let pending = PendingMember { actor: member.actor(), is_announced: member.is_announced };
+        self.request_claims(user, &pending.to_element());
+        self.wait(user, member, SubscriptionObstacle::Undecided);
     }
 
-    /// Continues to subscribe a member, whose account has sent its claims.
+    /// Continues to subscribe a member, whose account has responded with its claims.
     pub(super) fn resume_member(&mut self, user: &BareJid, pending: &PendingMember, claims: &Stanza) {
-        if self.can_subscribe_member(user)
-            && matches!(self.authorize_person(user, AccessKind::Other, claims), Some(Ok(_)))
-        {
-            self.subscribe_member(user, pending);
+        let member = match self.all.waiting.get(user) {
+            Some(member) if member.obstacle != SubscriptionObstacle::Banned => member.clone(),
+            None if !self.tracks_waiting() => {
+                self.new_member(user, pending.actor.as_ref(), pending.is_announced)
+            }
+            _ => return,
+        };
+        self.decide_member(user, member, claims);
+    }
+
+    /// Subscribes a member if the scripts agree with these claims.
+    pub(super) fn decide_member(&mut self, user: &BareJid, member: WaitingMember, claims: &Stanza) {
+        if !self.check_member(user, &member) {
+            return;
+        }
+        match self.authorize_person(user, AccessKind::Other, claims) {
+            None => {}
+            Some(Ok(_)) => self.subscribe_member(user, &member),
+            Some(Err(error)) if error.kind == StanzaErrorType::Wait => {
+                self.wait(user, member, SubscriptionObstacle::Outage)
+            }
+            Some(Err(_)) => self.wait(user, member, SubscriptionObstacle::Refused),
         }
     }
 
-    /// True if the setting applies to this person, who is no subscriber yet.
-    /// An account of another tenant has to ask itself, or one customer could send pushes to the users of another.
-    fn can_subscribe_member(&mut self, user: &BareJid) -> bool {
-        let is_due = self.subscribes_members()
-            && !self.all.all().contains_key(user)
-            && self.affiliations().accepted(user) > RoomAffiliation::None
-            && !self.hosts().are_different_tenants(user.domain(), self.jid().domain())
-            && self.check_access(user).is_ok();
-        is_due && self.check_or_report_subscriber(user)
+    /// Returns true if only the scripts can keep a member from being subscribed. Records any other obstacle.
+    fn check_member(&mut self, user: &BareJid, member: &WaitingMember) -> bool {
+        if !self.lacks_subscription(user) {
+            self.stop_waiting(user);
+        } else if self.check_access(user).is_err() {
+            self.wait(user, member.clone(), SubscriptionObstacle::Excluded);
+        } else if !self.check_or_report_subscriber(user) {
+            self.wait(user, member.clone(), SubscriptionObstacle::Full);
+        } else {
+            return true;
+        }
+        false
     }
 
     /// True if the room can have this subscriber. Reports a full room to the operator.
@@ -122,12 +183,11 @@ impl RoomMucSubView<'_> {
     }
 
     /// A member gets the reserved nickname, or else the name of the account.
-    fn subscribe_member(&mut self, user: &BareJid, pending: &PendingMember) {
-        let name = self.usual_nick(user);
-        let mut nicks = [name.clone()].into_iter().chain((2..).map(|number| format!("{name} {number}")));
-        let Some(nick) = nicks.find(|nick| !self.is_nick_taken(nick, user)) else { return };
+    fn subscribe_member(&mut self, user: &BareJid, member: &WaitingMember) {
+        let nick = self.free_nick(&self.usual_nick(user), user);
         self.store_subscriber(user, nick, MucSubNode::Messages as u16 | MucSubNode::Subject as u16);
-        let notice = if pending.is_announced { ChangeNotice::Event } else { ChangeNotice::None };
-        self.send_subscription(user, pending.actor.as_ref(), notice);
+        let notice = if member.is_announced { ChangeNotice::Event } else { ChangeNotice::Transient };
+        let start = member.after.map_or(self.last_message(), LogId);
+        self.send_subscription_since(start, user, member.actor().as_ref(), notice);
     }
 }

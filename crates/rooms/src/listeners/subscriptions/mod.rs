@@ -6,6 +6,8 @@ mod members;
 mod recheck;
 mod requests;
 mod room;
+mod states;
 mod transfer;
+mod waiting;
 
 pub(crate) use room::RoomMucSub;

@@ -3,11 +3,11 @@
 //! A refusal ends a subscription. If the script may have been written only for people who enter, as a rule about opening
 //! hours is, the subscription is suspended instead. It gives no access until the scripts admit the person again.
 
-use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::AccessKind;
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::{RoomLogTailNotice, SubscriberCheck};
 use stentor_entity_core::scripts::ScriptHook;
 use stentor_xmpp::{BareJid, Stanza, StanzaErrorType};
@@ -16,11 +16,20 @@ use stentor_xmpp::{BareJid, Stanza, StanzaErrorType};
 const SUSPENDED_CHECK_INTERVAL: u64 = 60_000;
 
 impl RoomMucSubView<'_> {
-    /// Lets changed scripts decide about each subscriber.
+    /// Lets changed scripts decide about each subscriber, and about the members whom they have refused.
     pub(super) fn recheck_if_scripts_changed(&mut self) {
-        let are_changed = self.record_scripts() && self.needs_claims();
+        let are_new = self.record_scripts();
+        self.recheck_subscribers(are_new && self.needs_claims());
+        if are_new {
+            self.retry_members(SubscriptionObstacle::Refused);
+            // Events name these members, so the new scripts have to admit them.
+            self.retry_members(SubscriptionObstacle::NoAccount);
+        }
+    }
+
+    fn recheck_subscribers(&mut self, are_changed: bool) {
         // The previous entity of the room was lost during a check, or had suspended somebody.
-        let interrupted = if self.unchecked.is_empty() { self.progress.unchecked_after } else { None };
+        let interrupted = if self.all.unchecked.is_empty() { self.progress.unchecked_after } else { None };
         if (!are_changed && interrupted.is_none()) || self.all.all().is_empty() {
             self.recheck_suspended();
             return;
@@ -30,7 +39,7 @@ impl RoomMucSubView<'_> {
         self.put_progress();
         for (user, subscriber) in self.all.all().clone() {
             self.request_claims(&user, &SubscriberCheck {}.to_element());
-            self.unchecked.entry(user).or_insert(subscriber.suspended_after.map_or(last, LogId));
+            self.all.unchecked.entry(user).or_insert(subscriber.suspended_after.map_or(last, LogId));
         }
     }
 
@@ -43,7 +52,7 @@ impl RoomMucSubView<'_> {
 
     fn recheck_suspended(&mut self) {
         let suspended: Vec<BareJid> =
-            self.unchecked.keys().filter(|user| self.is_suspended(user)).cloned().collect();
+            self.all.unchecked.keys().filter(|user| self.is_suspended(user)).cloned().collect();
         self.next_suspended_check = self.now.monotonic + SUSPENDED_CHECK_INTERVAL;
         for user in suspended {
             self.request_claims(&user, &SubscriberCheck {}.to_element());
@@ -56,8 +65,8 @@ impl RoomMucSubView<'_> {
 
     /// Stops holding messages back from a subscriber. Returns the last one before that began, if it had.
     pub(super) fn end_check(&mut self, user: &BareJid) -> Option<LogId> {
-        let last = self.unchecked.remove(user)?;
-        if self.unchecked.is_empty() {
+        let last = self.all.unchecked.remove(user)?;
+        if self.all.unchecked.is_empty() {
             self.progress.unchecked_after = None;
             if self.lifecycle().exists() {
                 self.put_progress();
@@ -78,8 +87,13 @@ impl RoomMucSubView<'_> {
         true
     }
 
-    /// Applies the scripts' verdict on a subscriber with these claims. A script that fails changes nothing.
+    /// Applies the scripts' verdict on a subscriber or a waiting member with these claims. A script that fails ends no
+    /// subscription.
     pub(super) fn recheck_subscriber(&mut self, user: BareJid, claims: &Stanza) {
+        if let Some(member) = self.all.waiting.get(&user) {
+            self.decide_member(&user, member.clone(), claims);
+            return;
+        }
         if !self.all.all().contains_key(&user) {
             return;
         }
@@ -87,7 +101,7 @@ impl RoomMucSubView<'_> {
             None => {}
             Some(Ok(terms)) if terms.is_suspended => self.suspend(user),
             Some(Err(error)) if error.kind != StanzaErrorType::Wait => {
-                self.unsubscribe([user], ChangeNotice::Text)
+                self.interrupt(vec![user], SubscriptionObstacle::Refused)
             }
             Some(Err(_)) if self.is_suspended(&user) => {}
             Some(_) => self.admit_again(user),
@@ -96,7 +110,7 @@ impl RoomMucSubView<'_> {
 
     fn suspend(&mut self, user: BareJid) {
         let last_message = self.last_message();
-        let last = *self.unchecked.entry(user.clone()).or_insert(last_message);
+        let last = *self.all.unchecked.entry(user.clone()).or_insert(last_message);
         if self.progress.unchecked_after.is_none() {
             self.progress.unchecked_after = Some(last.0);
             self.put_progress();

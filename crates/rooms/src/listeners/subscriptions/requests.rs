@@ -4,9 +4,9 @@ use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::{JoinRequest, check_role_change};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::subscriptions::PendingSubscription;
+use stentor_entity_core::protocol::subscriptions::{KEEP_NODES_ATTRIBUTE, PendingSubscription};
 use stentor_entity_core::room_model::{OccupantRole, RoomAffiliation};
-use stentor_entity_core::stanza::mucsub;
+use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult, reply_to};
 use stentor_entity_core::transfer::stanza_text;
 use stentor_xml::{Element, ElementBuilder};
@@ -113,7 +113,11 @@ impl RoomMucSubView<'_> {
                 "A temporary room does not exist without occupants. Join the room before you subscribe.",
             ));
         }
-        let nodes = mucsub::parse_nodes(payload);
+        let keeps_nodes = from.is_bare() && payload.attribute(KEEP_NODES_ATTRIBUTE).is_some();
+        let nodes = match self.all.all().get(user) {
+            Some(subscriber) if keeps_nodes => subscriber.nodes | MucSubNode::Messages as u16,
+            _ => mucsub::parse_nodes(payload),
+        };
         let nick = address.resource();
         let is_new = !self.all.all().contains_key(user);
         self.store_subscriber(user, nick.to_owned(), nodes);
@@ -140,7 +144,7 @@ impl RoomMucSubView<'_> {
             )?;
         }
         let notice = if is_client_of(&user, from) { ChangeNotice::None } else { ChangeNotice::Text };
-        self.unsubscribe([user], notice);
+        self.opt_out(user, notice);
         Ok(IqResponse::Empty)
     }
 

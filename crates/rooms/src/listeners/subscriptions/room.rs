@@ -3,19 +3,23 @@
 
 use super::changes::ChangeNotice;
 use super::transfer;
-use crate::room::{RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView};
+use super::waiting::WAITING_PREFIX;
+use crate::room::{
+    RoomFact, RoomListener, RoomRequest, RoomSubscriber, RoomSubscribers, RoomView, WaitingMember,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::{DescribeMembers, SubscriptionObstacle};
 use stentor_entity_core::protocol::subscriptions::{
     DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
-    RoomLogTailNotice, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
+    RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
 };
 use stentor_entity_core::room_model::collection::ROOM;
 use stentor_entity_core::room_model::{RoomAffiliation, SUBSCRIBER_PREFIX};
 use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
-use stentor_entity_core::stanza::response::IqResult;
+use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0045_status::{absent, with_codes};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_entity_core::transfer::{ExportStage, ImportResult};
@@ -27,19 +31,22 @@ use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaKind, 
 const PROGRESS_RECORD: &str = "subscribers";
 /// Milliseconds between two polls of an account. Each poll costs it one write, for all messages of that time.
 const POLL_INTERVAL: u64 = 5_000;
+/// The timer that polls the accounts.
+const POLL_TIMER: u64 = 0;
+/// The timer that tries again to subscribe members.
+pub(super) const RETRY_TIMER: u64 = 1;
 
 /// The subscribers of a room.
 #[derive(Default)]
 pub(crate) struct RoomMucSub {
     pub(super) all: RoomSubscribers,
     pub(super) progress: MucSubProgress,
-    /// The subscribers about whom changed scripts have not decided yet, each with the last message before the change.
-    /// They are sent nothing meanwhile. Suspended subscribers stay here.
-    pub(super) unchecked: BTreeMap<BareJid, LogId>,
     /// The accounts that may not know yet that a subscription has ended, each with the outbox entry that tells them.
     pub(super) unconfirmed_ends: BTreeMap<BareJid, LogId>,
     /// When the scripts may be asked about the suspended subscribers again, on the monotonic clock.
     pub(super) next_suspended_check: u64,
+    /// Milliseconds until the next attempt to subscribe members about whom the scripts have not decided.
+    pub(super) retry_delay: u64,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -68,6 +75,13 @@ impl RoomListener for RoomMucSub {
                 state.all.insert(user, subscriber);
             }
         }),
+        (WAITING_PREFIX, |state, record| {
+            if let Some(member) = stored::decode::<WaitingMember>(record)
+                && let Ok(user) = BareJid::parse(&member.person)
+            {
+                state.all.waiting.insert(user, member);
+            }
+        }),
     ];
     const EXPORTED: &[ExportStage] = &[ExportStage::Records(ROOM, transfer::export)];
     /// The subscriptions end only after their accounts were notified.
@@ -76,7 +90,8 @@ impl RoomListener for RoomMucSub {
     fn on_fact(room: &mut RoomMucSubView<'_>, fact: RoomFact<'_>) {
         match fact {
             RoomFact::Loaded => {
-                room.recover_unconfirmed_ends();
+                room.recover_unconfirmed();
+                room.resume_waiting();
                 room.apply_auto_subscribe(None, true);
                 if room.lifecycle().exists()
                     && !room.all.all().is_empty()
@@ -102,15 +117,20 @@ impl RoomListener for RoomMucSub {
                 room.publish_affiliation(user, before);
             }
             RoomFact::OfflineDeliveryRequested { user, nick } => room.subscribe_registered(user, nick),
-            _ if room.all.all().is_empty() => {}
-            RoomFact::OfflineDeliveryDeclined(user) => room.unsubscribe([user.clone()], ChangeNotice::None),
+            _ if !room.has_people() => {}
+            RoomFact::OfflineDeliveryDeclined(user) => room.opt_out(user.clone(), ChangeNotice::None),
             RoomFact::Changed => room.unsubscribe_excluded(),
             RoomFact::RulesChanged => {
                 room.unsubscribe_excluded();
                 room.recheck_if_scripts_changed();
+                room.retry_members(SubscriptionObstacle::Excluded);
             }
-            RoomFact::Kicked(user) => room.unsubscribe([user.clone()], ChangeNotice::Text),
+            RoomFact::Kicked(user) => room.opt_out(user.clone(), ChangeNotice::Text),
+            RoomFact::Banned(user) => room.on_banned(user),
             RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
+            _ if room.all.all().is_empty() => {}
+            RoomFact::Renamed { user, before, nick } => room.rename_subscriber(user, before, nick),
+            RoomFact::Rejected { id, message, error } => room.on_rejected(id, message, error),
             RoomFact::Logged { by, said } => {
                 let position = RoomLogPosition { after: said.after, id: said.id, by: by.clone() };
                 room.send_logged(said.stanza.clone().with(&position.to_element()));
@@ -130,7 +150,7 @@ impl RoomListener for RoomMucSub {
 
     fn intercept(room: &mut RoomMucSubView<'_>, stanza: &Stanza) -> bool {
         let is_from_suspended = |from: &Jid| room.is_suspended(&from.to_bare());
-        if !room.unchecked.is_empty()
+        if !room.all.unchecked.is_empty()
             && stanza.child_in(NS).is_none()
             && stanza.from().is_some_and(is_from_suspended)
         {
@@ -147,6 +167,7 @@ impl RoomListener for RoomMucSub {
         } else if DeclineSubscription::is_in(stanza) {
             room.unsubscribe([user], ChangeNotice::None);
         } else if SubscriberCheck::is_in(stanza) {
+            room.emit(RoomFact::AccountChanged(&user));
             room.recheck_subscriber(user, stanza);
         } else if let Some(pending) = PendingMember::from_stanza(stanza) {
             room.resume_member(&user, &pending, stanza);
@@ -159,6 +180,9 @@ impl RoomListener for RoomMucSub {
     /// Responds to the operator, whose requests are commands and are not intercepted.
     fn handle_iq(room: &mut RoomMucSubView<'_>, request: RoomRequest<'_>) -> Option<IqResult> {
         let RoomRequest { stanza, from, payload, .. } = request;
+        if let Some(request) = DescribeMembers::from_element(payload.root()) {
+            return Some(Ok(IqResponse::Payload(room.describe_members(&request).to_element())));
+        }
         (payload.namespace() == ns::MUCSUB).then(|| room.respond(stanza, from, payload))
     }
 
@@ -167,7 +191,15 @@ impl RoomListener for RoomMucSub {
         Some(room.import_subscriber(jid, nick, nodes))
     }
 
-    fn on_timer(room: &mut RoomMucSubView<'_>, _: u64) {
+    fn must_resume(room: &RoomMucSubView<'_>) -> bool {
+        room.out.is_timer_set(POLL_TIMER) || room.out.is_timer_set(RETRY_TIMER)
+    }
+
+    fn on_timer(room: &mut RoomMucSubView<'_>, timer: u64) {
+        if timer == RETRY_TIMER {
+            room.on_retry_timer();
+            return;
+        }
         let last = room.last_message();
         let told = LogId(room.progress.told);
         // A closed domain's room polls too, since nothing would load it when the domain is opened again.
@@ -202,10 +234,15 @@ impl RoomListener for RoomMucSub {
 }
 
 impl RoomMucSubView<'_> {
+    /// True if the room has subscribers, or members who wait for a subscription.
+    pub(super) fn has_people(&self) -> bool {
+        !self.all.all().is_empty() || !self.all.waiting.is_empty()
+    }
+
     fn schedule_poll(&mut self, milliseconds: u64) {
-        if !self.out.is_timer_set(0) {
-            self.out.set_timer(milliseconds, 0);
-            self.out.stay_loaded_for(0);
+        if !self.out.is_timer_set(POLL_TIMER) {
+            self.out.set_timer(milliseconds, POLL_TIMER);
+            self.out.stay_loaded_for(POLL_TIMER);
         }
     }
 
@@ -223,8 +260,13 @@ impl RoomMucSubView<'_> {
         self.out.put(ROOM, PROGRESS_RECORD, record);
     }
 
-    /// Restores [`RoomMucSub::unconfirmed_ends`] from the outbox.
-    fn recover_unconfirmed_ends(&mut self) {
+    /// Restores [`RoomMucSub::unconfirmed_ends`] and [`RoomSubscriber::sent`] from the outbox.
+    fn recover_unconfirmed(&mut self) {
+        let entries = self.delivery().outbox_entries().filter(|entry| RoomSubscription::is_in(entry.stanza));
+        let sent: Vec<_> = entries.map(|entry| (entry.target.jid().clone(), entry.id)).collect();
+        for (user, id) in sent {
+            self.all.record_sent(&user, id);
+        }
         let entries = self.delivery().outbox_entries();
         let ends: BTreeMap<BareJid, LogId> = entries
             .filter(|entry| RoomSubscriptionEnd::is_in(entry.stanza))
@@ -254,7 +296,7 @@ impl RoomMucSubView<'_> {
     fn send_all(&mut self, mut stanza: Stanza, predicate: impl Fn(&BareJid, &RoomSubscriber) -> bool) {
         let (state, out) = self.split();
         for (user, subscriber) in state.all.all() {
-            if !predicate(user, subscriber) || state.unchecked.contains_key(user) {
+            if !predicate(user, subscriber) || state.all.unchecked.contains_key(user) {
                 continue;
             }
             stanza.set_to(Some(user.to_jid()));

@@ -29,6 +29,11 @@ pub static EXPORTED: LazyLock<Vec<ExportStage>> = LazyLock::new(|| {
             HATS_RECORD => Some("hats in rooms"),
             _ => omitted_script_data(record),
         }),
+        ExportStage::Omitted(ROOM, |record| {
+            let is_hidden =
+                &*record.key == "config" && stored::decode::<RoomConfig>(&record.value)?.hides_history;
+            is_hidden.then_some("members' access to the earlier messages of rooms with hidehistory")
+        }),
         ExportStage::Omitted(VOICES, |_| Some("voice grants in rooms")),
     ];
     each!(L => all.extend(L::EXPORTED));

@@ -154,7 +154,7 @@ impl Room {
     /// Creates the room with this owner. Nobody else may enter before it is configured (10.1).
     pub(crate) fn create(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
         self.discard_import(now, effects);
-        self.config = self.initial_config(effects);
+        self.config = self.initial_config(RoomConfig::default(), effects);
         self.subject = None;
         self.history = RoomHistory::default();
         self.affiliations = AffiliationTable::default();
@@ -248,6 +248,8 @@ impl Room {
 
     pub(crate) fn erase(&mut self, now: Now, effects: &mut Effects) {
         let people = self.people_with_data();
+        // The notices of the end are built when the configuration is gone.
+        self.notice_style = Some(Box::new(self.notice_style()));
         effects.write(StoreWrite::Erase);
         self.receipts = None;
         self.imported = None;
@@ -293,6 +295,9 @@ impl Room {
                     self.create(now, Some(&owner), effects);
                     self.unlock(now, effects);
                     CommandReply::Done
+                }
+                Some(DirectRequest::RoomDeclaration(declaration)) => {
+                    self.handle_declaration(now, &request, declaration, effects)
                 }
                 _ if !self.lifecycle.exists() => CommandReply::NotFound,
                 _ => self.reply_to(now, &request, effects).map_or(CommandReply::Done, CommandReply::Response),

@@ -1,6 +1,7 @@
 //! The room itself: its creation, configuration, loading, import, export and end.
 
 mod closing;
+mod declaration;
 mod export;
 mod load;
 mod ownership;

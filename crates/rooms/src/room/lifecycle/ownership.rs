@@ -5,7 +5,7 @@ use crate::room::occupants::{PresenceDetails, stamp};
 use crate::room::requests::RoomRequest;
 use crate::room::rights::RoomActor;
 use crate::room::{Room, RoomFact};
-use stentor_engine::{Effects, Now};
+use stentor_engine::{Effects, LevelTooLowError, Now};
 use stentor_entity_core::room_model::{RoomAffiliation, RoomConfig, RoomConfigField, default_config};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, SubmittedForm};
@@ -62,6 +62,10 @@ impl Room {
             return Err(StanzaCondition::BadRequest.into());
         }
         let config = self.config.with_form(&form)?;
+        let too_new = |error: LevelTooLowError| {
+            StanzaError::new(StanzaCondition::NotAcceptable).with_text(error.to_string())
+        };
+        config.check_level(self.hosts.level).map_err(too_new)?;
         let users = self.affiliation_changes(&form)?;
         self.apply_config(now, config, actor.map(|actor| actor.jid), effects);
         if !self.lifecycle.exists() {
@@ -160,10 +164,13 @@ impl Room {
     fn remove_non_members(&mut self, now: Now, effects: &mut Effects) {
         let is_non_member = |user: &BareJid| self.affiliations.effective(user) < RoomAffiliation::Member;
         let details = PresenceDetails { is_unavailable: true, codes: &[322], ..PresenceDetails::default() };
+        let had_occupants = !self.occupants.is_empty();
         for nick in self.occupants.nicks(is_non_member) {
             self.remove_occupant(&nick, &details, effects);
         }
-        self.shut_down_if_abandoned(now, effects);
+        if had_occupants {
+            self.shut_down_if_abandoned(now, effects);
+        }
     }
 
     /// Sends all occupants a message of the room itself, with status codes.
@@ -175,6 +182,9 @@ impl Room {
     fn destroy(&mut self, now: Now, destroy: &Element, actor: Option<RoomActor<'_>>, effects: &mut Effects) {
         let reason = destroy.child("reason", ns::MUC_OWNER).map(|reason| reason.text());
         let alternate = destroy.attribute("jid").and_then(|alternate| Jid::parse(alternate).ok());
+        if self.config.has_silent_changes && actor.is_none() {
+            self.use_notice(reason.clone());
+        }
         let absent_members = self.absent_members();
         self.remove_all_occupants(destroy, effects);
         self.shut_down_with_tombstone(now, alternate, reason, actor.map(|actor| actor.jid.clone()), effects);
@@ -196,15 +206,15 @@ impl Room {
         }
     }
 
-    /// The configuration with which this room begins.
-    pub(crate) fn initial_config(&self, effects: &mut Effects) -> RoomConfig {
+    /// The configuration with which this room begins: `base` with the operator's defaults.
+    pub(crate) fn initial_config(&self, base: RoomConfig, effects: &mut Effects) -> RoomConfig {
         let host = self.hosts.domains.find(self.jid.domain());
         let Some(rules) = host.and_then(|served| self.hosts.domains.rules(&served.host.domain)) else {
-            return RoomConfig::default();
+            return base;
         };
-        default_config(&rules.room_defaults).unwrap_or_else(|why| {
+        default_config(base.clone(), &rules.room_defaults).unwrap_or_else(|why| {
             effects.limit_reached(format!("The defaults for new rooms were not applied: {why}"));
-            RoomConfig::default()
+            base
         })
     }
 }

@@ -99,6 +99,7 @@ impl Importer for Room {
             _ if self.lifecycle.exists() => std::mem::take(&mut self.occupant_id_key),
             _ => OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix),
         };
+        self.hide_imported_history(effects);
         self.make_ids(now, effects);
         self.delivery.begin_at(now.unix);
         self.lifecycle = super::RoomLifecycle::Locked;
@@ -137,6 +138,21 @@ impl Importer for Room {
 }
 
 impl Room {
+    /// An export does not say when each member has joined. So a room that hides its history hides all of the imported.
+    fn hide_imported_history(&mut self, effects: &mut Effects) {
+        if !self.config.hides_history {
+            return;
+        }
+        for user in self.affiliations.by_jid() {
+            let Some(record) = self.affiliations.get(&user).cloned() else { continue };
+            self.affiliations.set(
+                &user,
+                AffiliationRecord { joined_after: self.last_message.0, ..record },
+                effects,
+            );
+        }
+    }
+
     fn make_ids(&mut self, now: Now, effects: &mut Effects) {
         if let Some(record) = self.ids.generate_key(&self.hosts.seed, &self.jid, now.unix) {
             effects.put(ROOM, ID_KEY_RECORD, record);

@@ -203,7 +203,7 @@ impl Room {
                 );
             }
         }
-        self.emit_fact(now, RoomFact::Kicked(user), effects);
+        self.emit_fact(now, RoomFact::Banned(user), effects);
         for client in self.clients_of(user) {
             self.drop_client(now, &client, &[KICKED], effects);
         }

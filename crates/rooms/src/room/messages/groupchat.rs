@@ -6,7 +6,7 @@ use crate::room::{Participant, Room, RoomFact};
 use stentor_engine::{Effects, EntityKey, ForwardOutcome, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::{PredecessorRemoval, RoomUserRemoval};
-use stentor_entity_core::room_model::{OccupantRole, PrivateMessagePolicy, is_subject};
+use stentor_entity_core::room_model::{OccupantRole, PrivateMessagePolicy, has_content, is_subject};
 use stentor_entity_core::stanza::xep_0359_stanza_ids::strip_own;
 use stentor_entity_core::stanza::{xep_0203_delay, xep_0334_hints};
 use stentor_entity_core::{closed_error, protocol};
@@ -78,6 +78,14 @@ impl Room {
         Err(if is_locked { StanzaCondition::ItemNotFound } else { StanzaCondition::NotAcceptable }.into())
     }
 
+    /// Refuses a message with content while the room is closed. People can still mark it as read.
+    fn check_writable(&self, stanza: &Stanza) -> Result<(), StanzaError> {
+        if self.config.is_read_only && has_content(stanza) {
+            return Err(StanzaError::new(StanzaCondition::Forbidden).with_text("The room is closed."));
+        }
+        Ok(())
+    }
+
     /// Handles a message to all occupants.
     fn handle_groupchat(
         &mut self,
@@ -86,6 +94,7 @@ impl Room {
         effects: &mut Effects,
     ) -> Result<(), StanzaError> {
         let speaker = self.sender_of(&stanza)?;
+        self.check_writable(&stanza)?;
         let sets_subject = is_subject(&stanza);
         let min_role = if sets_subject && !self.config.is_subject_open {
             OccupantRole::Moderator
@@ -147,6 +156,7 @@ impl Room {
         effects: &mut Effects,
     ) -> Result<(), StanzaError> {
         let speaker = self.sender_of(&stanza)?;
+        self.check_writable(&stanza)?;
         let nick = stanza.to().and_then(Jid::resource).unwrap_or_default();
         let recipient = self.participant_by_nick(nick).ok_or(StanzaCondition::ItemNotFound)?;
         let clients = self.addresses_of(&recipient);

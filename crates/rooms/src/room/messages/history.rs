@@ -29,6 +29,8 @@ pub(crate) struct HistoryRequest {
     stanzas: usize,
     /// Only messages since this time, in milliseconds since 1970 UTC.
     since: u64,
+    /// Only messages after this one.
+    pub after: LogId,
     /// Only messages up to this one.
     pub until: LogId,
 }
@@ -49,6 +51,7 @@ impl HistoryRequest {
             characters: count("maxchars"),
             stanzas: count("maxstanzas"),
             since: by_age.max(by_date),
+            after: LogId(0),
             until: LogId::END,
         }
     }
@@ -57,7 +60,7 @@ impl HistoryRequest {
 /// All messages that the room shows.
 impl Default for HistoryRequest {
     fn default() -> Self {
-        Self { characters: usize::MAX, stanzas: usize::MAX, since: 0, until: LogId::END }
+        Self { characters: usize::MAX, stanzas: usize::MAX, since: 0, after: LogId(0), until: LogId::END }
     }
 }
 
@@ -147,7 +150,7 @@ impl RoomHistory {
         let newest_first = self.messages.iter().rev().skip_while(|message| message.id > request.until);
         for message in newest_first.take(most.min(request.stanzas)) {
             let stanza = message.with_delay(room);
-            if message.at < request.since {
+            if message.at < request.since || message.id <= request.after {
                 break;
             }
             let Some(rest) = left.checked_sub(stanza.size()) else { break };

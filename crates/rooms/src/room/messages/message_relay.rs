@@ -1,13 +1,18 @@
 //! Private messages and invitations, which the room passes from one person to another by reliable delivery. If the
 //! recipient rejects one, its sender gets the error, once. The sender is stored while the message is in flight.
 
-use crate::room::Room;
+use crate::room::{Room, RoomFact};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, LogId, Now, StoredRecord};
+use stentor_engine::{
+    Effects, EntityEvent, EntityKey, FormatLevel, ForwardConfirmation, LogId, Now, StoredRecord,
+};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::rooms::ForwardsSettled;
 use stentor_entity_core::room_model::collection::RELAYED_MESSAGES;
+use stentor_entity_core::stanza::notification_filter::is_mediated_invitation;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
 /// The original of a message that the room relays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,15 +98,31 @@ impl Room {
         true
     }
 
+    /// Handles the outcome of a reliable message. An account that has confirmed all of them need not remember the room
+    /// to detect duplicates, and is told so after the write that removes them from the log.
+    pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
+        let target = confirmation.target.clone();
+        self.delivery.on_confirm(now, confirmation, effects);
+        self.clear_settled_relays(now, effects);
+        if let EntityKey::User(account) = &target
+            && self.hosts.level >= FormatLevel::NEWEST
+            && self.delivery.last_unconfirmed(&target).is_none()
+        {
+            let notice = ForwardsSettled { id: self.delivery.tail() }.to_message(&self.jid, account);
+            effects.send(target, EntityEvent::Relay(notice));
+        }
+    }
+
     /// Removes delivered and rejected messages from the log. The original sender of a rejected one gets the error.
     pub(crate) fn clear_settled_relays(&mut self, now: Now, effects: &mut Effects) {
         while let Some((id, refused, error)) = self.delivery.first_rejected() {
             let mut error = error.clone();
-            let is_invitation =
-                refused.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some());
-            let invited = if is_invitation { refused.to().map(Jid::to_bare) } else { None };
+            let refused = refused.clone();
+            let invited =
+                if is_mediated_invitation(&refused) { refused.to().map(Jid::to_bare) } else { None };
             self.delivery.remove_rejected(id);
             effects.remove(id);
+            self.emit_fact(now, RoomFact::Rejected { id, message: &refused, error: &error }, effects);
             let Some(relayed) = self.relayed_messages.take(id, effects) else { continue };
             if let Some(user) = invited {
                 error = self.on_invitation_failed(now, &user, error, effects);

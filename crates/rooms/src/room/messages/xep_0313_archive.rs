@@ -32,6 +32,7 @@ struct RoomArchiveView<'a> {
     room: &'a Room,
     /// The person sees the authors of the messages after this position. `None` if the person sees no authors.
     with_addresses: Option<LogId>,
+    hidden_until: LogId,
 }
 
 impl ArchiveSource for RoomArchiveView<'_> {
@@ -47,7 +48,14 @@ impl ArchiveSource for RoomArchiveView<'_> {
         self.room.delivery.max_id_skew()
     }
 
+    fn hidden_until(&self) -> LogId {
+        self.hidden_until
+    }
+
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
+        if row.id <= self.hidden_until {
+            return None;
+        }
         let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
         let EntryDirection::Groupchat(user) = &entry.direction else { return None };
         let mut stanza = without_signals(&entry.stanza);
@@ -193,8 +201,9 @@ impl Room {
         // Messages from a time when only moderators saw addresses stay anonymous for all others.
         let after = if role == OccupantRole::Moderator { LogId(0) } else { self.non_anonymous_since };
         let with_addresses = self.sees_addresses(role).then_some(after);
+        let hidden_until = if self.is_operator(from) { LogId(0) } else { self.hidden_until(&from.to_bare()) };
         if self.may_keep_reading(from) {
-            Ok(RoomArchiveView { room: self, with_addresses })
+            Ok(RoomArchiveView { room: self, with_addresses, hidden_until })
         } else {
             Err(StanzaCondition::Forbidden)
         }

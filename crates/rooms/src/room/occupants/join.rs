@@ -6,7 +6,7 @@ use super::table::{OccupantClient, OccupantSession};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::room::lifecycle::RoomLifecycle;
-use crate::room::{AccessKind, AccessRequest, Room};
+use crate::room::{AccessKind, AccessRequest, Room, RoomFact};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::RoomCreators;
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
@@ -499,6 +499,11 @@ impl Room {
         if let Some(occupant) = self.occupants.get(before.nick()) {
             self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
         }
+        self.emit_fact(
+            now,
+            RoomFact::Renamed { user, before: Some(before.nick()), nick: address.resource() },
+            effects,
+        );
         true
     }
 }

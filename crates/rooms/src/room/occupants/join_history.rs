@@ -23,6 +23,7 @@ impl Room {
     pub(super) fn select_history(&self, now: Now, client: &FullJid, request: &Stanza) -> JoinHistory {
         let wanted = request.child("x", ns::MUC).map(|join| HistoryRequest::parse(join.root(), now.unix));
         let mut wanted = wanted.unwrap_or_default();
+        wanted.after = self.hidden_until(&client.to_bare());
         if self.is_resending_join(client)
             && let Some(session) = self.occupants.session_of(client)
         {

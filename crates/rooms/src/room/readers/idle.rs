@@ -4,7 +4,7 @@
 
 use crate::room::Room;
 use crate::room::lifecycle::RoomLifecycle;
-use stentor_engine::{Effects, LogId};
+use stentor_engine::{Effects, LogId, Now};
 
 /// Settled messages that are reported to the store together, since each report is a write.
 const REPORT_BATCH_SIZE: usize = 64;
@@ -22,8 +22,8 @@ impl UnreportedEntries {
 
 impl Room {
     /// Runs after each event, and reports to the store what is due.
-    pub(crate) fn report_settled(&mut self, effects: &mut Effects) {
-        let is_notifying_subscribers = !self.subscribers().all().is_empty() && !self.are_listeners_idle();
+    pub(crate) fn report_settled(&mut self, now: Now, effects: &mut Effects) {
+        let is_notifying_subscribers = self.has_listener_to_resume(now, effects);
         if is_notifying_subscribers {
             self.delivery.record_idle(false, effects);
         }

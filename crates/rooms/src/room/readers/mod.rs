@@ -10,4 +10,4 @@ pub(super) use catch_up::CatchUpReads;
 pub(super) use domains::RemoteReaders;
 pub(super) use idle::UnreportedEntries;
 pub(super) use missed::LaggingClients;
-pub(crate) use subscribers::{RoomSubscriber, RoomSubscribers};
+pub(crate) use subscribers::{RoomSubscriber, RoomSubscribers, WaitingMember};

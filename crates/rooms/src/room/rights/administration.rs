@@ -281,7 +281,7 @@ impl Room {
     }
 
     /// Refuses to end the membership of somebody in the room's group, which would restore it at once.
-    pub(super) fn check_group_member_remains(
+    pub(crate) fn check_group_member_remains(
         &self,
         user: &BareJid,
         to: RoomAffiliation,

@@ -36,7 +36,9 @@ impl Room {
             // The block lists apply to a former member.
             self.are_rules_applied = false;
         }
-        self.affiliations.set(user, to, effects);
+        let joined_after =
+            if to.affiliation >= RoomAffiliation::Member { self.hidden_until(user).0 } else { 0 };
+        self.affiliations.set(user, AffiliationRecord { joined_after, ..to }, effects);
         self.notify_membership(now, user, had_data, effects);
         self.emit_fact(now, RoomFact::Affiliated { user, before, actor }, effects);
     }

@@ -3,6 +3,7 @@
 mod access;
 mod administration;
 mod affiliations;
+mod history;
 mod membership;
 mod notices;
 mod participants;
@@ -12,6 +13,7 @@ mod voice;
 
 pub(crate) use access::{AccessKind, AccessRequest};
 pub(super) use affiliations::AffiliationTable;
-pub(crate) use participants::{Participant, RoomActor};
+pub(super) use notices::NoticeStyle;
+pub(crate) use participants::{Participant, RoomActor, numbered_nick};
 pub(crate) use privileges::{OccupantPrivileges, check_role_change};
 pub(super) use voice::VoiceTable;

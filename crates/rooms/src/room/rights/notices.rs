@@ -8,7 +8,32 @@ use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, ns};
 
+/// How people learn of a change while they are not in the room.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum NoticeStyle {
+    /// By an invitation, or by a notice with the server's English text.
+    Standard,
+    /// By a notice with the backend's text.
+    Text(String),
+    /// Only connected clients get an element.
+    Silent,
+}
+
 impl Room {
+    /// The style of the notices of this event.
+    pub(crate) fn notice_style(&self) -> NoticeStyle {
+        match &self.notice_style {
+            Some(style) => (**style).clone(),
+            None if self.config.has_silent_changes => NoticeStyle::Silent,
+            None => NoticeStyle::Standard,
+        }
+    }
+
+    /// Gives the notices of this event a backend's text. Without one, they are silent.
+    pub(crate) fn use_notice(&mut self, text: Option<String>) {
+        self.notice_style = Some(Box::new(text.map_or(NoticeStyle::Silent, NoticeStyle::Text)));
+    }
+
     /// Announces the affiliation of somebody who is not in the room, to the occupants and to that person (16.1).
     pub(super) fn notify_affiliation(
         &mut self,
@@ -21,14 +46,17 @@ impl Room {
         self.notify_occupants(user, affiliation, effects);
         let is_own_change = actor.is_some_and(|actor| actor.jid.bare() == user.as_str());
         // A stranger who is banned as a precaution is not woken for it.
-        if is_own_change || before.max(affiliation) < RoomAffiliation::Member {
+        let is_of_stranger = before.max(affiliation) < RoomAffiliation::Member;
+        let style = self.notice_style();
+        if is_own_change || is_of_stranger || style == NoticeStyle::Silent {
             let notice = self.room_message(&affiliation_element(affiliation)).with_to(user);
             if let Some((target, notice)) = self.on_behalf_of(actor, notice) {
                 effects.send(target, EntityEvent::Relay(notice));
             }
             return;
         }
-        let notice = if self.config.is_members_only && before == RoomAffiliation::None {
+        let is_first_access = self.config.is_members_only && before == RoomAffiliation::None;
+        let notice = if is_first_access && style == NoticeStyle::Standard {
             // 9.5: a person who may enter a members-only room for the first time is invited.
             self.invitation(&self.shown_address(actor), None).with_to(user)
         } else {
@@ -49,7 +77,7 @@ impl Room {
             RoomAffiliation::Outcast => "banned from",
         };
         let text = format!("You are {state} the room {}.", self.jid);
-        self.stored_notice(user, &affiliation_element(affiliation), Some(&text))
+        self.notice(user, &affiliation_element(affiliation), Some(&text))
     }
 
     /// The address of an inviter for the invited person. A room that hides addresses shows the nickname, or itself.
@@ -110,12 +138,21 @@ impl Room {
             .map(Element::root)
             .fold(ElementBuilder::new("x", ns::MUC_USER), ElementBuilder::child);
         let text = format!("The room {} was destroyed, and its messages were deleted.", self.jid);
-        self.stored_notice(to, &x.build(), Some(&text))
+        self.notice(to, &x.build(), Some(&text))
+    }
+
+    /// The notice of a change, in the style of this event. `text` is the server's own.
+    pub(crate) fn notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
+        match self.notice_style() {
+            NoticeStyle::Standard => self.stored_notice(to, payload, text),
+            NoticeStyle::Text(own) => self.stored_notice(to, payload, text.and(Some(own.as_str()))),
+            NoticeStyle::Silent => self.room_message(payload).with_to(to),
+        }
     }
 
     /// A notice that waits for a person who is offline. With a text, it also wakes phones. It is not archived, so it
     /// begins no chat.
-    pub(crate) fn stored_notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
+    pub(super) fn stored_notice(&self, to: &BareJid, payload: &Element, text: Option<&str>) -> Stanza {
         let mut notice = Stanza::message(MessageType::Normal).with_from(&self.jid).with_to(to).with(payload);
         if let Some(text) = text {
             notice.push(&ElementBuilder::new("body", ns::CLIENT).text(text).build());

@@ -43,6 +43,17 @@ impl From<&Occupant> for Participant {
     }
 }
 
+/// The first of `nick`, `nick 2`, `nick 3` and so on that is not taken.
+pub(crate) fn numbered_nick(nick: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let mut candidate = nick.to_owned();
+    let mut number = 1;
+    while is_taken(&candidate) {
+        number += 1;
+        candidate = format!("{nick} {number}");
+    }
+    candidate
+}
+
 impl Room {
     /// The participant who sends from this address: a client in the room, or any address of a subscriber. A backend
     /// sends from the bare one.

@@ -308,7 +308,7 @@ fn notice_for_a_full_inbox_is_reported() {
 }
 
 #[test]
-fn invitation_is_read_when_the_subscription_has_ended() {
+fn invitation_does_not_return_when_the_subscription_has_ended() {
     fn list(scenario: &mut Scenario) -> String {
         scenario.clear();
         scenario.sends(B, "<iq type='get' id='l'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
@@ -329,7 +329,7 @@ fn invitation_is_read_when_the_subscription_has_ended() {
             destroys(&mut scenario);
         }
         let got = list(&mut scenario);
-        assert!(got.contains("total='1' unread='0'"), "{has_list} {is_kicked}: {got}");
+        assert!(got.contains("total='0' unread='0'"), "{has_list} {is_kicked}: {got}");
         if is_kicked {
             scenario.sends(A, &invitation);
             let got = list(&mut scenario);
@@ -342,7 +342,7 @@ fn invitation_is_read_when_the_subscription_has_ended() {
 fn accounts_forget_a_room_that_has_ended() {
     fn counts(scenario: &mut Scenario) -> [usize; 3] {
         [A, B, C].map(|client| {
-            let reply = scenario.command(client, EntityCommand::Request(ListAccountRooms {}.to_iq()));
+            let reply = scenario.command(client, EntityCommand::Request(ListAccountRooms::default().to_iq()));
             let CommandReply::Response(response) = reply else { panic!("{reply:?}") };
             AccountRooms::from_stanza(&response).unwrap().addresses.len()
         })

@@ -1,0 +1,108 @@
+//! A backend declares the settings and the people of a room, and asks what has become of them.
+
+use crate::room_model::RoomAffiliation;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+as_json! { super::rooms::NS;
+    RoomDeclaration = "declare" -> RoomDeclared, RoomDeclared = "declared",
+    DescribeMembers = "describe" -> MemberDescriptions, MemberDescriptions = "described",
+}
+
+/// The state that a room is to have. The room is created if it does not exist, and applies all of it or nothing.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct RoomDeclaration {
+    /// Settings by their short names. The others stay.
+    pub settings: BTreeMap<String, String>,
+    /// The people whose affiliations are set.
+    pub people: Vec<DeclaredPerson>,
+    /// True if all other members, admins and owners lose their affiliations.
+    pub removes_others: bool,
+    /// The text for the people whose affiliations change. Without one, they are not notified.
+    pub notice: Option<String>,
+}
+
+/// One person in a [`RoomDeclaration`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DeclaredPerson {
+    /// The person's address.
+    pub jid: String,
+    /// The affiliation from now on.
+    pub affiliation: RoomAffiliation,
+    /// The nickname to reserve. Without one, a reserved nickname stays.
+    pub nick: Option<String>,
+    /// The nickname for a person who has none. It gets a number if it is taken.
+    pub default_nick: Option<String>,
+}
+
+/// The response to a [`RoomDeclaration`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RoomDeclared {
+    /// True if the room did not exist before.
+    pub is_created: bool,
+}
+
+/// Asks for the state of these people in a room.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DescribeMembers {
+    /// Their addresses.
+    pub people: Vec<String>,
+}
+
+/// The response to [`DescribeMembers`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MemberDescriptions {
+    /// In the order of the request.
+    pub all: Vec<MemberDescription>,
+}
+
+/// A person's state in a room.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct MemberDescription {
+    /// The person's address.
+    pub jid: String,
+    /// The person's own affiliation.
+    pub affiliation: RoomAffiliation,
+    /// The nickname that the person has, or would get.
+    pub nick: String,
+    /// Whether the person gets the room's messages.
+    pub subscription: SubscriptionState,
+}
+
+/// Whether a person gets the messages of a room without being in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SubscriptionState {
+    /// The account has stored the subscription.
+    Subscribed,
+    /// The account has not responded to the subscription yet.
+    Unconfirmed,
+    /// A member who is subscribed once this is out of the way.
+    Waiting(SubscriptionObstacle),
+    /// A member whose subscription was ended or declined on purpose.
+    Unsubscribed,
+    /// A member of another tenant or server, whom the room does not subscribe.
+    Foreign,
+    /// No member, or the room does not subscribe its members.
+    None,
+}
+
+/// The reason why a member is not subscribed yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SubscriptionObstacle {
+    /// The decision is under way.
+    Undecided,
+    /// A script has failed, and is asked again.
+    Outage,
+    /// A script has refused the person.
+    Refused,
+    /// The account does not exist.
+    NoAccount,
+    /// The account was banned, which has disabled it.
+    Banned,
+    /// A rule of the server excludes the address.
+    Excluded,
+    /// The room or the account has too many subscriptions.
+    Full,
+}

@@ -1,0 +1,167 @@
+//! The members whom a room still owes a subscription. Each has an obstacle, and is tried again when that may be gone:
+//!
+//! | obstacle | tried again |
+//! |---|---|
+//! | no account, banned | when the account reports that it was created or enabled |
+//! | excluded | when the rules of the server change |
+//! | refused | when the scripts or the account's claims change |
+//! | undecided, outage | by a timer, with growing delays |
+//!
+//! Setting the affiliation again tries all but a ban. The room stores who waits, and not who has opted out. So a member
+//! who has unsubscribed in an earlier release stays unsubscribed.
+
+use super::changes::ChangeNotice;
+use super::room::{RETRY_TIMER, RoomMucSubView};
+use crate::room::WaitingMember;
+use stentor_engine::{FormatLevel, LogId};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
+use stentor_entity_core::protocol::subscriptions::{RoomSubscription, SubscriptionActor};
+use stentor_entity_core::room_model::collection::ROOM;
+use stentor_entity_core::state::stored;
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError};
+
+/// The prefix of the name of each [`WaitingMember`], in the collection `room`.
+pub(super) const WAITING_PREFIX: &str = "waiting ";
+/// Milliseconds until the first retry by the timer, and between the later ones at most.
+const RETRY_DELAY_MIN: u64 = 5_000;
+const RETRY_DELAY_MAX: u64 = 120_000;
+
+fn needs_timer(member: &WaitingMember) -> bool {
+    matches!(member.obstacle, SubscriptionObstacle::Undecided | SubscriptionObstacle::Outage)
+}
+
+impl RoomMucSubView<'_> {
+    /// False while the previous release may serve the room. It would not notice that a waiting member opts out.
+    pub(super) fn tracks_waiting(&self) -> bool {
+        self.hosts().level >= FormatLevel::NEWEST
+    }
+
+    /// Stores that a member is not subscribed because of this obstacle.
+    pub(super) fn wait(&mut self, user: &BareJid, member: WaitingMember, obstacle: SubscriptionObstacle) {
+        if !self.tracks_waiting() {
+            return;
+        }
+        if !self.has_people() {
+            self.record_scripts();
+        }
+        let member = WaitingMember { obstacle, ..member };
+        if needs_timer(&member) {
+            self.schedule_retry();
+        }
+        if self.all.waiting.get(user) != Some(&member) {
+            self.out.put(ROOM, format!("{WAITING_PREFIX}{user}"), stored::encode(&member));
+            self.all.waiting.insert(user.clone(), member);
+        }
+    }
+
+    /// Forgets that a member waits.
+    pub(super) fn stop_waiting(&mut self, user: &BareJid) {
+        if self.all.waiting.contains_key(user) {
+            self.all.waiting.remove(user);
+            self.out.delete(ROOM, format!("{WAITING_PREFIX}{user}"));
+        }
+    }
+
+    pub(super) fn stop_all_waiting(&mut self) {
+        for user in self.all.waiting.keys().cloned().collect::<Vec<_>>() {
+            self.stop_waiting(&user);
+        }
+    }
+
+    /// Ends the subscription of somebody who is not admitted at the moment. A member gets a new one when the obstacle is
+    /// gone, without the messages in between.
+    pub(super) fn interrupt(&mut self, users: Vec<BareJid>, obstacle: SubscriptionObstacle) {
+        self.unsubscribe(users.iter().cloned(), ChangeNotice::Text);
+        for user in users {
+            if self.lacks_subscription(&user) {
+                let person = user.to_string();
+                let member =
+                    WaitingMember { person, obstacle, after: None, actor: None, is_announced: false };
+                self.wait(&user, member, obstacle);
+            }
+        }
+    }
+
+    /// Handles an operator's ban. That of an account of this host has disabled it, and any other is a rule.
+    pub(super) fn on_banned(&mut self, user: &BareJid) {
+        if self.check_access(user).is_ok()
+            && (self.all.all().contains_key(user) || self.all.waiting.contains_key(user))
+        {
+            self.interrupt(vec![user.clone()], SubscriptionObstacle::Banned);
+        }
+    }
+
+    /// Ends a subscription that its account has rejected. A member waits, unless the account does not want it.
+    pub(super) fn on_rejected(&mut self, id: LogId, message: &Stanza, error: &StanzaError) {
+        let Some(subscription) = RoomSubscription::from_stanza(message) else { return };
+        let Some(user) = message.to().map(Jid::to_bare) else { return };
+        if self.all.all().get(&user).is_none_or(|subscriber| subscriber.sent > id) {
+            return;
+        }
+        // An account reports its creation only to the rooms whose notice of membership it has got.
+        let mut earlier = self.delivery().outbox_entries().take_while(|entry| entry.id < id);
+        let is_notice_lost = earlier.any(|entry| *entry.target.jid() == user);
+        drop(earlier);
+        self.unsubscribe([user.clone()], ChangeNotice::None);
+        let obstacle = match error.condition {
+            _ if !self.lacks_subscription(&user) => return,
+            StanzaCondition::ItemNotFound if is_notice_lost => SubscriptionObstacle::Undecided,
+            StanzaCondition::ItemNotFound => SubscriptionObstacle::NoAccount,
+            StanzaCondition::ResourceConstraint => SubscriptionObstacle::Full,
+            _ => return,
+        };
+        let member = WaitingMember {
+            person: user.to_string(),
+            obstacle,
+            after: Some(subscription.log.start),
+            actor: SubscriptionActor::from_stanza(message).map(|actor| actor.jid.to_string()),
+            is_announced: false,
+        };
+        self.wait(&user, member, obstacle);
+    }
+
+    /// Tries again to subscribe this member, if it waits.
+    pub(super) fn retry_member(&mut self, user: &BareJid) {
+        if let Some(member) = self.all.waiting.get(user)
+            && member.obstacle != SubscriptionObstacle::Banned
+        {
+            self.begin_member(user, member.clone());
+        }
+    }
+
+    /// Tries again to subscribe the members who wait because of this obstacle.
+    pub(super) fn retry_members(&mut self, obstacle: SubscriptionObstacle) {
+        let due = self.all.waiting.iter().filter(|(_, member)| member.obstacle == obstacle);
+        for user in due.map(|(user, _)| user.clone()).collect::<Vec<_>>() {
+            self.retry_member(&user);
+        }
+    }
+
+    /// Sets the timer for the members who were undecided when the room was lost.
+    pub(super) fn resume_waiting(&mut self) {
+        if self.all.waiting.values().any(needs_timer) {
+            self.schedule_retry();
+        }
+    }
+
+    fn schedule_retry(&mut self) {
+        self.out.ensure_timer(self.retry_delay.max(RETRY_DELAY_MIN), RETRY_TIMER);
+        self.out.stay_loaded_for(RETRY_TIMER);
+    }
+
+    pub(super) fn on_retry_timer(&mut self) {
+        if !self.all.waiting.values().any(needs_timer) {
+            self.retry_delay = 0;
+            return;
+        }
+        self.retry_delay = (2 * self.retry_delay.max(RETRY_DELAY_MIN)).min(RETRY_DELAY_MAX);
+        // A room whose outbox is full of requests does not add to them.
+        if self.delivery().outbox_entries().nth(self.hosts().limits.outbox_max).is_some() {
+            self.schedule_retry();
+            return;
+        }
+        self.retry_members(SubscriptionObstacle::Undecided);
+        self.retry_members(SubscriptionObstacle::Outage);
+    }
+}
