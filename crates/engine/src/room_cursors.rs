@@ -97,6 +97,14 @@ impl RoomCursors {
             .filter(|session| !session.room.ends_with(SUBSCRIPTION_SUFFIX))
     }
 
+    /// The rooms in which the client has an occupant session or a cursor. A room with both comes twice.
+    pub fn rooms(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .lines()
+            .filter_map(OccupantSession::parse)
+            .map(|line| line.room.trim_end_matches(SUBSCRIPTION_SUFFIX))
+    }
+
     /// The occupant session in this room.
     pub fn get(&self, room: &str) -> Option<OccupantSession<'_>> {
         OccupantSession::parse(self.0.get(self.find_line(room.as_bytes()).ok()?)?)

@@ -2,7 +2,7 @@
 //! [`AccountView::clients`](super::AccountView::clients).
 
 use super::iq::IqRequest;
-use stentor_engine::{ForwardOutcome, LogId};
+use stentor_engine::{ForwardOutcome, LogId, StoredRecord};
 use stentor_entity_core::admin_tasks::reports::UserReport;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::webhooks::EventDraft;
@@ -16,6 +16,12 @@ pub(crate) enum AccountFact<'a> {
     Created,
     /// The account was disabled, or enabled.
     StatusChanged { is_disabled: bool },
+    /// The claims of the account's token have changed, and rooms have scripts that may depend on them.
+    ClaimsChanged,
+    /// These rooms have to decide about the account again.
+    RoomsToRecheck(&'a [BareJid]),
+    /// The account is about to be removed, and has read the records of the rooms that are not loaded with it.
+    LeavingRooms { memberships: &'a [StoredRecord], subscriptions: &'a [StoredRecord] },
     /// The account's records are erased, and the listeners' state is about to be. An account of an early version does
     /// not know the services at which it has rights.
     Removing { knows_services: bool },
@@ -94,6 +100,15 @@ pub(crate) enum AccountFact<'a> {
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
     /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
     Subscription(&'a str),
+    /// A listener has read the subscriptions to these rooms, which are not loaded with the account. Only those with a
+    /// record exist.
+    SubscriptionsRead { rooms: &'a [Box<str>], records: &'a [StoredRecord] },
+    /// The account has got its first subscription that is not loaded with it.
+    SubscriptionsOverflow,
+    /// No client of the subscriber has got this message of a room in time, and it would wake a phone.
+    MissedInRoom(&'a Stanza),
+    /// The person has read a subscribed room up to this entry of its log, and no client is to get those messages.
+    RoomRead(&'a str, LogId),
     /// A listener needs the number of unread messages. [`Self::Unread`] follows with this text, unless the store fails.
     UnreadRequested(&'a str),
     /// The response to `UnreadRequested`. It has no count if the account has no list of chats.

@@ -67,9 +67,14 @@ pub(crate) trait AccountListener: Default + Send + 'static {
         Vec::new()
     }
 
-    /// The account's subscriptions to rooms, if it keeps them.
+    /// The account's subscriptions to rooms that are in memory, if it keeps them.
     fn subscriptions(&self) -> Option<&RoomSubscriptions> {
         None
+    }
+
+    /// True if only the store knows whether the account subscribes to this room.
+    fn must_read_subscription(&self, _room: &str) -> bool {
+        false
     }
 
     /// May change what a client sends: a message, available presence, or an IQ to another entity.
@@ -310,7 +315,14 @@ impl<'a> AllListeners<'a> {
         all
     }
 
-    /// The account's subscriptions to rooms.
+    /// True if [`Self::subscriptions`] may lack this room. See [`with_subscriptions`](super::with_subscriptions).
+    pub(crate) fn must_read_subscription(self, room: &str) -> bool {
+        let mut must_read = false;
+        each!(L => must_read |= self.0.get().is_some_and(|listener| L::must_read_subscription(listener, room)));
+        must_read
+    }
+
+    /// The account's subscriptions to rooms that are in memory.
     pub(crate) fn subscriptions(self) -> &'a RoomSubscriptions {
         let mut found = None;
         each!(L => found = found.or_else(|| self.0.get().and_then(L::subscriptions)));

@@ -31,6 +31,7 @@ mod stream_order;
 mod timer;
 mod view;
 mod xep_0227_transfer;
+mod xep_0492_muted;
 
 use account::{AccountMetadata, PasswordChange};
 use contacts::{Blocklist, OnlineRecords, PendingPresenceResync, PreauthTokens, RecentUnavailable, Roster};
@@ -68,8 +69,9 @@ pub(crate) use reach::named_author;
 pub(crate) use received::FilterStep;
 pub use services::server_caps;
 pub(crate) use sessions::Resource;
-pub(crate) use view::{AccountView, and_then, exclusive, query_then};
+pub(crate) use view::{AccountView, and_then, exclusive, query_then, with_subscriptions};
 pub use xep_0227_transfer::{EXPORTED, personal_collections};
+pub(crate) use xep_0492_muted::mentions;
 
 /// The work that continues when a query has its result.
 enum UserContinuation {

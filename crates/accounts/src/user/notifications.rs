@@ -1,7 +1,9 @@
 //! Decides whether a received stanza counts as new for the person, and whether it notifies them. The chat list, push
 //! notifications and the webhook events about absence all use this decision.
 
-use super::User;
+use super::{User, xep_0492_muted};
+use stentor_engine::QueryResult;
+use stentor_entity_core::node_model::item;
 use stentor_entity_core::stanza::notification_filter::{self, NotificationKind};
 use stentor_xmpp::{BareJid, MessageType, Stanza};
 
@@ -19,6 +21,21 @@ impl User {
     pub(crate) fn notification_kind(&self, stanza: &Stanza, unix: u64) -> Option<NotificationKind> {
         let kind = self.counted_kind(stanza, None)?;
         (self.status().check_active().is_ok() && !self.is_muted(stanza, unix)).then_some(kind)
+    }
+
+    /// True if the person wants no notification of a message in this chat, by the result of the query for its bookmark.
+    pub(super) fn is_muted_by_bookmark(
+        &self,
+        bookmark: Option<&QueryResult>,
+        chat: &str,
+        stanza: Option<&Stanza>,
+    ) -> bool {
+        let Some(bookmark) = item::parse_item(bookmark).and_then(|item| item.payload()) else { return false };
+        let of_clients = self.resources.iter().filter_map(|client| client.occupant_jid(chat)?.resource());
+        let subscription = self.all_listeners().subscriptions().get(chat);
+        let nicknames: Vec<&str> =
+            of_clients.chain(subscription.map(|subscription| subscription.nick.as_str())).collect();
+        xep_0492_muted::is_muted(&self.jid, &bookmark, &nicknames, stanza)
     }
 
     /// True for a room's message from the nickname of one of the account's clients, or from that of its subscription.

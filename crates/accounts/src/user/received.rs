@@ -71,6 +71,7 @@ const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
     (ANY | ROOM_LOG, User::watch_remote_rooms),
     (MESSAGE, User::handle_domain_reachable),
     (MESSAGE, User::handle_settle_request),
+    (MESSAGE, User::handle_forwards_settled),
     (MESSAGE, User::handle_invitation_end),
     (ANY, |user, received, effects| user.filter_incoming(FilterStage::First, received, effects)),
     (ANY | ROOM_LOG, User::apply_guards),

@@ -16,14 +16,19 @@ use stentor_engine::{
     Effects, EntityKey, LogId, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
 };
 use stentor_entity_core::Hosts;
+use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
 use stentor_entity_core::account_model::status::AccountStatus;
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::ReliableDelivery;
+use stentor_entity_core::delivery::entry::contact;
 use stentor_entity_core::stanza::notification_filter::NotificationKind;
 use stentor_entity_core::state::{ListenerEffects, READS_MAX};
 use stentor_entity_core::transfer::ImportState;
 use stentor_entity_core::webhooks::EventDraft;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaError};
+
+/// Entries of a chat that are searched for waiting messages: ten times as many as wait by default.
+const SETTLED_ROWS_MAX: u32 = 10_000;
 
 /// An account during one event. It dereferences to the listener's state, which takes no memory before its first change.
 pub(crate) struct AccountView<'a, L> {
@@ -132,6 +137,17 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.is_muted(stanza, self.now.unix)
     }
 
+    /// True if the person wants no notification of a message in this chat, by the result of the query for its bookmark.
+    /// A message whose stanza is not known any more may have been a mention.
+    pub(crate) fn is_muted_by_bookmark(
+        &self,
+        bookmark: Option<&QueryResult>,
+        chat: &str,
+        stanza: Option<&Stanza>,
+    ) -> bool {
+        self.user.is_muted_by_bookmark(bookmark, chat, stanza)
+    }
+
     /// Why a message from this address would be refused now, in words for an operator.
     pub(crate) fn rejection_reason(&self, from: &Jid) -> Option<String> {
         self.user.rejection_reason(from)
@@ -145,6 +161,12 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     /// A view of all listeners, for lookups such as the groups of the account.
     pub(crate) fn all_listeners(&self) -> AllListeners<'_> {
         self.user.all_listeners()
+    }
+
+    /// True if this is a room's address, and only the store knows whether the account subscribes to it.
+    pub(crate) fn may_subscribe_unloaded(&self, address: &str) -> bool {
+        self.all_listeners().must_read_subscription(address)
+            && address.split_once('@').is_some_and(|(_, domain)| self.hosts().is_room_service(domain))
     }
 
     /// When the last account with this name was removed, in milliseconds since 1970 UTC. Zero if none was.
@@ -204,6 +226,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         });
         self.user.queries.query(UserContinuation::Listener(index, continuation), queries, self.out.effects);
         true
+    }
+
+    /// True if the account or any listener waits for the store.
+    pub(crate) fn has_pending_queries(&self) -> bool {
+        !self.user.queries.is_empty()
     }
 
     /// Sends stanzas that must not be lost.
@@ -294,6 +321,30 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.receive(self.now, message, true, self.out.effects);
     }
 
+    /// Passes a message to the connected clients without storing it.
+    pub(crate) fn receive_transient(&mut self, message: Stanza) {
+        self.user.receive(self.now, message, false, self.out.effects);
+    }
+
+    /// Stops offering the archived messages of a chat up to this entry to clients, since the person has read them.
+    pub(crate) fn settle_read(&mut self, with: Jid, up_to: LogId) {
+        let Some(first) = self.user.inbox.undelivered().next().filter(|first| *first <= up_to) else {
+            return;
+        };
+        let query = StoreQuery::LogBetween {
+            contact: Some(contact(&with)),
+            after: LogId(first.0.saturating_sub(1)),
+            before: up_to.next(),
+            is_backward: false,
+            limit: SETTLED_ROWS_MAX,
+        };
+        self.query(vec![query], move |account, query_result| {
+            if let [QueryResult::Log(rows)] = &query_result[..] {
+                account.user.settle_read(account.now, &with, rows, account.out.effects);
+            }
+        });
+    }
+
     /// Removes the messages that `predicate` selects, if they still wait for a client.
     pub(crate) fn withdraw_waiting(&mut self, predicate: impl Fn(&Stanza) -> bool + Send + 'static) {
         if self.user.inbox.undelivered().next().is_none() {
@@ -349,6 +400,27 @@ pub(crate) fn query_then<L: AccountListener>(
         next(&mut AccountView::new(user, request.now, effects), request, query_result)
     });
     Ok(HandlerResponse::Query(queries, next))
+}
+
+/// Continues a request once [`AllListeners::subscriptions`] has the subscriptions to these addresses. They stay in memory
+/// for as long as the request goes on querying the store.
+pub(crate) fn with_subscriptions<L: AccountListener>(
+    account: &mut AccountView<'_, L>,
+    addresses: impl IntoIterator<Item = Box<str>>,
+    then: impl FnOnce(&mut AccountView<'_, L>) -> HandlerResult + Send + 'static,
+) -> HandlerResult {
+    let rooms: Vec<Box<str>> =
+        addresses.into_iter().filter(|address| account.may_subscribe_unloaded(address)).collect();
+    if rooms.is_empty() {
+        return then(account);
+    }
+    let query = StoreQuery::RecordsByKey { collection: SUBSCRIPTIONS, keys: rooms.clone() };
+    query_then(vec![query], move |account: &mut AccountView<'_, L>, _, results| {
+        if let [QueryResult::Records(records)] = &results[..] {
+            account.emit(AccountFact::SubscriptionsRead { rooms: &rooms, records });
+        }
+        then(account)
+    })
 }
 
 /// The handler result that waits until no other exclusive request of the account is in flight.

@@ -12,7 +12,7 @@ use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::stanza::notification_filter::{
-    corrected_id, message_notification_kind, retracted_id, sender_ids,
+    corrected_id, is_mediated_invitation, message_notification_kind, retracted_id, sender_ids,
 };
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, MessageType, Stanza, ns};
@@ -64,12 +64,19 @@ pub(super) struct UnreadCounter {
     other_chats: BTreeSet<Box<str>>,
     /// True if the chat's last message belongs to one of them. Below format level 4, they were all one chat.
     is_split: bool,
+    /// A room's invitations up to this entry were taken up, and are no messages of the chat.
+    taken_up: LogId,
     is_read: bool,
     entries: usize,
 }
 
 impl UnreadCounter {
-    pub(super) fn new(view: &ConversationView<'_>, chat: ChatRecord, markers: BTreeSet<String>) -> Self {
+    pub(super) fn new(
+        view: &ConversationView<'_>,
+        chat: ChatRecord,
+        markers: BTreeSet<String>,
+        taken_up: LogId,
+    ) -> Self {
         let cipher = view.archive_ids(&chat.with);
         let marked = markers.iter().filter_map(|id| cipher.decode(id)).collect();
         let previous = chat.last;
@@ -83,6 +90,7 @@ impl UnreadCounter {
             changed: BTreeMap::new(),
             other_chats: BTreeSet::new(),
             is_split: false,
+            taken_up,
             is_read: false,
             entries: 0,
         }
@@ -132,6 +140,7 @@ impl UnreadCounter {
         // The account's own log has only messages that have reached it.
         let counts = || match &entry.direction {
             EntryDirection::Groupchat(by) if !is_own => view.counts(message, by),
+            _ if id <= self.taken_up && is_mediated_invitation(message) => false,
             _ => message_notification_kind(message).is_some(),
         };
         if let Some(retracted) = retracted_id(message) {

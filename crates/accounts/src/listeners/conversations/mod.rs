@@ -4,6 +4,7 @@
 //! after a cursor, with a delay and before each response. An account has no list before the first request.
 
 mod count;
+mod invitations;
 mod mongooseim;
 mod muting;
 mod operator;
@@ -19,6 +20,7 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,
     ProtocolFeature, RequestOrigin, and_then, exclusive,
 };
+use invitations::{INVITATIONS_RECORD, OpenInvitations};
 use muting::{MUTED_RECORD, MutedChats};
 use records::{ChatListSummary, ReadMarker, SUMMARY};
 use refused_markers::{REFUSED_MARKERS_RECORD, RefusedMarkers};
@@ -35,6 +37,8 @@ const REFRESH_DELAY: u64 = 30_000;
 /// Read markers that wait for a refresh. It begins at once when there are [`MARKERS_REFRESH_THRESHOLD`].
 const MARKERS_MAX: usize = 500;
 const MARKERS_REFRESH_THRESHOLD: usize = 16;
+/// With so many changed chats, a refresh begins at once. Their names are part of one record.
+const CHANGED_REFRESH_THRESHOLD: usize = 64;
 /// Bytes of the id in a read marker.
 const ID_BYTES_MAX: usize = 256;
 
@@ -45,6 +49,7 @@ pub(crate) struct ConversationListener {
     summary: Option<ChatListSummary>,
     muted: MutedChats,
     refused_markers: RefusedMarkers,
+    invitations: OpenInvitations,
 }
 
 /// An account with its list.
@@ -54,6 +59,9 @@ impl AccountListener for ConversationListener {
     const FEATURES: &[ProtocolFeature] = &[xep_0430_inbox::FEATURE];
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
         (SUMMARY, |listener, value| listener.summary = stored::decode(value)),
+        (INVITATIONS_RECORD, |listener, value| {
+            listener.invitations = stored::decode(value).unwrap_or_default()
+        }),
         (MUTED_RECORD, |listener, value| listener.muted = stored::decode(value).unwrap_or_default()),
         (REFUSED_MARKERS_RECORD, |listener, value| {
             listener.refused_markers = stored::decode(value).unwrap_or_default()
@@ -63,8 +71,28 @@ impl AccountListener for ConversationListener {
 
     #[inline]
     fn on_fact(view: &mut ConversationView<'_>, fact: AccountFact<'_>) {
-        if let AccountFact::Subscription(room) = fact {
-            view.mark_read_if_ended(room);
+        match fact {
+            AccountFact::Subscription(room) => view.follow_subscription(room),
+            AccountFact::Stored(_, entry) if entry.is_archived => view.track_invitation(&entry.stanza),
+            AccountFact::PresenceReceived(presence) => view.take_up_on_join(presence),
+            // A list that began later would not know the rooms that are not loaded with the account.
+            AccountFact::SubscriptionsOverflow => view.start_list(),
+            AccountFact::Sent { message, .. }
+                if !view.replays_read() && count::read_marker_id(message).is_some() =>
+            {
+                view.start_list()
+            }
+            AccountFact::ItemPublished { node: ns::DISPLAYED, .. } if !view.replays_read() => {
+                view.start_list()
+            }
+            // The markers have to be counted before the next login.
+            AccountFact::ClientDetached { .. }
+                if !view.replays_read()
+                    && view.summary.as_ref().is_some_and(|summary| !summary.marks.is_empty()) =>
+            {
+                view.refresh_now(None)
+            }
+            _ => {}
         }
         match fact {
             AccountFact::Sent { message, is_archived: false, .. } if view.summary.is_none() => {
@@ -194,9 +222,30 @@ impl ConversationView<'_> {
         }
     }
 
-    /// Records that the person has read a chat up to a message.
+    /// Begins a list without a request, if the account can have one.
+    fn start_list(&mut self) {
+        if self.summary.is_none() && self.check_available().is_ok() {
+            self.ensure_summary();
+            self.put_summary();
+            self.schedule_refresh();
+        }
+    }
+
+    /// False if messages that are marked as read no longer wait for a client.
+    fn replays_read(&self) -> bool {
+        self.hosts().get(self.jid().domain()).is_none_or(|host| host.replays_read)
+    }
+
+    /// Records that the person has read a chat up to a message. If it is open whether the address is a subscribed room,
+    /// both of its chats get the marker.
     fn record_read_marker(&mut self, with: &Jid, id: &str) {
-        let with = self.chat_with(with);
+        if with.is_bare() && self.may_subscribe_unloaded(with.as_str()) {
+            self.record_chat_marker(rooms::room_chat_name(with.as_str()), id);
+        }
+        self.record_chat_marker(self.chat_with(with), id);
+    }
+
+    fn record_chat_marker(&mut self, with: Box<str>, id: &str) {
         if id.len() > ID_BYTES_MAX {
             return;
         }
@@ -240,9 +289,14 @@ impl ConversationView<'_> {
     /// this is stored before the room learns that its notice has arrived.
     fn record_change(&mut self, chat: Box<str>) {
         let Some(summary) = self.summary.as_mut() else { return };
-        if summary.changed.insert(chat) {
-            self.put_summary();
-            self.schedule_refresh();
+        if !summary.changed.insert(chat) {
+            return;
+        }
+        let is_due = summary.changed.len() % CHANGED_REFRESH_THRESHOLD == 0;
+        self.put_summary();
+        self.schedule_refresh();
+        if is_due {
+            self.refresh_now(None);
         }
     }
 

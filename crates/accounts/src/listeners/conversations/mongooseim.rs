@@ -5,7 +5,7 @@ use super::ConversationView;
 use super::page::{self, ChatQuery, add_forwarded};
 use super::records::ChatRecord;
 use super::refresh::log_rows;
-use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then};
+use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then, with_subscriptions};
 use stentor_engine::LogId;
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm, parse_bool};
@@ -145,7 +145,7 @@ fn parse_query(view: &ConversationView<'_>, inbox: &Element) -> Result<ChatQuery
 
 /// Loads the chat that a request names, and continues with `then`.
 fn with_chat(
-    view: &ConversationView<'_>,
+    view: &mut ConversationView<'_>,
     request: &IqRequest<'_>,
     then: fn(&mut ConversationView<'_>, &IqRequest<'_>, ChatRecord) -> HandlerResult,
 ) -> HandlerResult {
@@ -157,16 +157,19 @@ fn with_chat(
 
 /// Loads the chat with this address, and continues with `then`. A chat without messages has no record.
 pub(super) fn load_chat(
-    view: &ConversationView<'_>,
+    view: &mut ConversationView<'_>,
     with: &Jid,
     then: impl FnOnce(&mut ConversationView<'_>, &IqRequest<'_>, Option<ChatRecord>) -> HandlerResult
     + Send
     + 'static,
 ) -> HandlerResult {
-    let name = view.chat_with(with);
-    let names = view.same_address_chat(&name).into_iter().chain([name]);
-    query_then(vec![ChatRecord::query(names)], move |view, request, rows| {
-        then(view, request, ChatRecord::from_rows(rows.first()).pop())
+    let with = with.clone();
+    with_subscriptions(view, [with.as_str().into()], move |view| {
+        let name = view.chat_with(&with);
+        let names = view.same_address_chat(&name).into_iter().chain([name]);
+        query_then(vec![ChatRecord::query(names)], move |view, request, rows| {
+            then(view, request, ChatRecord::from_rows(rows.first()).pop())
+        })
     })
 }
 

@@ -23,10 +23,13 @@ fn unknown_id() -> StanzaError {
 }
 
 /// Marks a chat as read. One without messages is read already.
-pub(super) fn handle_read(view: &ConversationView<'_>, ReadChat { with, up_to }: ReadChat) -> HandlerResult {
+pub(super) fn handle_read(
+    view: &mut ConversationView<'_>,
+    ReadChat { with, up_to }: ReadChat,
+) -> HandlerResult {
     let with = parse_address(&with)?;
-    let name = view.chat_with(&with);
-    load_chat(view, &with, move |view, _, chat| {
+    load_chat(view, &with.clone(), move |view, _, chat| {
+        let name = view.chat_with(&with);
         view.record_backend_use();
         match (chat, up_to) {
             (Some(chat), Some(id)) => find_position(view, chat, &id),
@@ -86,12 +89,12 @@ fn report_counted(name: Box<str>) -> HandlerResult {
 
 /// Mutes a chat, or ends its mute. A chat without messages has no record, and takes its mute when it gets one.
 pub(super) fn handle_mute(
-    view: &ConversationView<'_>,
+    view: &mut ConversationView<'_>,
     MuteChat { with, seconds }: MuteChat,
 ) -> HandlerResult {
     let with = parse_address(&with)?;
-    let name = view.chat_with(&with);
-    load_chat(view, &with, move |view, _, chat| {
+    load_chat(view, &with.clone(), move |view, _, chat| {
+        let name = view.chat_with(&with);
         let now = view.now.unix;
         let end = seconds.map_or(FOREVER, |seconds| now.saturating_add(seconds.saturating_mul(1_000)));
         let muted_until = if end > now { end.min(FOREVER) } else { 0 };

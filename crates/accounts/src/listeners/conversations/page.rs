@@ -3,7 +3,10 @@
 use super::ConversationView;
 use super::records::ChatRecord;
 use super::refresh::{ChangedChats, count_all, log_rows};
-use crate::user::{HandlerResponse, HandlerResult, IqRequest, and_then, query_then, respond_with};
+use super::rooms::room_for_chat;
+use crate::user::{
+    HandlerResponse, HandlerResult, IqRequest, and_then, query_then, respond_with, with_subscriptions,
+};
 use stentor_engine::LogId;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats, ListChatsResponse};
@@ -100,7 +103,14 @@ fn select_chats(
                     select_chats((remaining.0, edge), selected, chat_query, page_callback)
                 }
                 Some(edge) => select_chats((edge, remaining.1), selected, chat_query, page_callback),
-                None => load_messages(view, selected, chat_query, page_callback),
+                None => {
+                    let rooms =
+                        selected.iter().take(chat_query.max).filter_map(|chat| room_for_chat(&chat.with));
+                    let rooms: Vec<Box<str>> = rooms.map(Into::into).collect();
+                    with_subscriptions(view, rooms, |view| {
+                        load_messages(view, selected, chat_query, page_callback)
+                    })
+                }
             }
         },
     )

@@ -4,11 +4,11 @@ use super::ConversationView;
 use crate::user::AccountFact;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_engine::{Collection, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::StanzaCondition;
+use stentor_xmpp::{Jid, StanzaCondition};
 
 /// The record of [`ChatListSummary`] in the collection `state`.
 pub(super) const SUMMARY: &str = "chats";
@@ -29,12 +29,11 @@ pub(super) struct ChatListSummary {
     #[serde(rename = "rooms", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub changed: BTreeSet<Box<str>>,
     /// How often the log has lost entries of unknown chats since the unread chats were last counted.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub prunings: u64,
-}
-
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+    /// No direct chat whose last message has expired is left up to this entry.
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
+    pub expired: u64,
 }
 
 /// A read marker that is not counted yet. It names a message by the sender's id, or by that of the archive.
@@ -151,8 +150,20 @@ impl ConversationView<'_> {
         if let Some(new) = new {
             let muted_until = new.muted_until(self.now.unix);
             self.record_mute(&new.with, muted_until);
+            if new.read > old.map_or(0, |old| old.read) && !self.replays_read() {
+                self.skip_read_messages(new);
+            }
         }
         self.put_summary();
         Ok(())
+    }
+
+    /// Keeps the read messages of a chat from the next login.
+    fn skip_read_messages(&mut self, chat: &ChatRecord) {
+        if let Some(room) = super::rooms::room_for_chat(&chat.with) {
+            self.emit(AccountFact::RoomRead(room, LogId(chat.read)));
+        } else if let Ok(with) = Jid::parse(&chat.with) {
+            self.settle_read(with, LogId(chat.read));
+        }
     }
 }

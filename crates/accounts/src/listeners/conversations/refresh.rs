@@ -4,9 +4,9 @@
 use super::ConversationView;
 use super::count::{UnreadCounter, synced_marker_id};
 use super::records::{ChatRecord, ReadMarker};
-use super::rooms::{EndedSubscription, room_for_chat};
+use super::rooms::{EndedSubscription, chat_address, room_for_chat};
 use super::transfer::ImportedChat;
-use crate::user::{HandlerResponse, HandlerResult, query_then};
+use crate::user::{HandlerResponse, HandlerResult, query_then, with_subscriptions};
 use std::collections::BTreeMap;
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::delivery::entry::LogEntry;
@@ -37,14 +37,16 @@ pub(super) fn begin(view: &mut ConversationView<'_>) -> HandlerResult {
     view.ensure_summary();
     query_then(
         vec![StoreQuery::LogAfter { after: LogId(0), limit: 1 }],
-        |_: &mut ConversationView<'_>, _, mut rows| {
-            drop_expired(0, log_rows(rows.pop()).first().map_or(LogId::END, |row| row.id))
+        |view: &mut ConversationView<'_>, _, mut rows| {
+            let oldest = log_rows(rows.pop()).first().map_or(view.delivery().tail().next(), |row| row.id);
+            drop_expired(view.summary()?.expired, oldest)
         },
     )
 }
 
 /// Removes the chats whose last message is older than the log's oldest entry. Rooms have their own logs. A muted
-/// chat is counted instead, so that it stays muted if it has newer messages.
+/// chat is counted instead, so that it stays muted if it has newer messages. The next refresh goes on where this one ends,
+/// or it would read all old rooms each time.
 fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
     query_then(
         vec![ChatRecord::query_between((after, oldest.0), false, BATCH_SIZE)],
@@ -58,12 +60,16 @@ fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
                 }
             }
             let last = if old.len() == BATCH_SIZE as usize { old.last() } else { None };
-            match last {
-                Some(last) => drop_expired(last.last, oldest),
-                None => match view.summary()?.prunings {
-                    0 => scan_log(LogId(view.summary()?.cursor), ChangedChats::new()),
-                    prunings => recount_unread(0, prunings),
-                },
+            if let Some(last) = last {
+                return drop_expired(last.last, oldest);
+            }
+            let previous = std::mem::replace(&mut view.summary()?.expired, oldest.0.saturating_sub(1));
+            if !old.is_empty() || previous != after || previous >= oldest.0 {
+                view.put_summary();
+            }
+            match view.summary()?.prunings {
+                0 => scan_log(LogId(view.summary()?.cursor), ChangedChats::new()),
+                prunings => recount_unread(0, prunings),
             }
         },
     )
@@ -136,6 +142,18 @@ pub(super) fn count_all(
     callback: RefreshCallback,
 ) -> HandlerResult {
     let Some((with, read)) = changed.pop_first() else { return callback(view) };
+    with_subscriptions(view, [chat_address(&with)], move |view| {
+        count_chat(view, (with, read), changed, callback)
+    })
+}
+
+/// Counts one chat, and then the other changed ones.
+fn count_chat(
+    view: &mut ConversationView<'_>,
+    (with, read): (Box<str>, u64),
+    mut changed: ChangedChats,
+    callback: RefreshCallback,
+) -> HandlerResult {
     // A later read marker may name a message that this query does not find yet.
     let markers: Vec<ReadMarker> =
         view.summary()?.marks.iter().filter(|marker| marker.with == with).cloned().collect();
@@ -162,11 +180,10 @@ pub(super) fn count_all(
         });
         chat.is_flagged &= markers.is_empty();
         chat.read = chat.read.max(read);
-        if let Some(ended) = EndedSubscription::from_rows(rows.get(3)) {
-            chat.read = chat.read.max(ended.read);
-        }
+        let closed = EndedSubscription::from_rows(rows.get(3)).map_or(0, |ended| ended.read);
+        chat.read = chat.read.max(closed);
         let ids = markers.iter().map(|read_marker| read_marker.id.to_string()).chain(published).collect();
-        let unread_counter = UnreadCounter::new(view, chat, ids);
+        let unread_counter = UnreadCounter::new(view, chat, ids, LogId(closed));
         let name = with.clone();
         continue_count(
             view,

@@ -19,10 +19,11 @@ use stentor_xmpp::{BareJid, Jid};
 /// Each [`EndedSubscription`] under its room's address.
 const ENDED: Collection = Collection("unsubscribed");
 
-/// The end of the last subscription to a room. It is stored even if the account has no list yet.
+/// The end of the last subscription to a room, or the moment at which its invitation was taken up. It is stored even if
+/// the account has no list yet.
 #[derive(Serialize, Deserialize)]
 pub(super) struct EndedSubscription {
-    /// The room's own messages are read up to this entry of the account's log.
+    /// The room's own messages are read up to this entry of the account's log, and its invitations are not listed.
     pub read: u64,
 }
 
@@ -42,6 +43,11 @@ pub(super) fn room_chat_name(room: &str) -> Box<str> {
 /// The room whose chat has this name.
 pub(super) fn room_for_chat(chat: &str) -> Option<&str> {
     chat.split_once('/').and_then(|(room, nick)| nick.is_empty().then_some(room))
+}
+
+/// The address of the chat with this name.
+pub(super) fn chat_address(chat: &str) -> Box<str> {
+    room_for_chat(chat).unwrap_or(chat).into()
 }
 
 /// The sort position of a room's entry among the last messages of all chats. Rooms that get a message in the same
@@ -86,11 +92,13 @@ impl ConversationView<'_> {
         }
     }
 
-    /// Marks the room's own messages as read if its subscription has ended, so that old invitations do not return as new.
-    pub(super) fn mark_read_if_ended(&mut self, room: &str) {
-        let subscription = self.all_listeners().subscriptions().get(room);
-        let is_current = subscription.is_some_and(|subscription| !subscription.is_over);
-        if is_current || self.check_available().is_err() {
+    pub(super) fn is_subscribed(&self, room: &str) -> bool {
+        self.all_listeners().subscriptions().get(room).is_some_and(|subscription| !subscription.is_over)
+    }
+
+    /// Marks the room's own messages so far as read, and removes its invitations from the list.
+    pub(super) fn close_room_messages(&mut self, room: &str) {
+        if self.check_available().is_err() {
             return;
         }
         let record = stored::encode(&EndedSubscription { read: self.delivery().tail().0 });
@@ -162,7 +170,7 @@ impl ConversationView<'_> {
     /// Has the subscribed rooms counted anew in which a request to block (XEP-0191) names an occupant, or the room.
     pub(super) fn recount_blocked_rooms(&mut self, block: &Element) {
         for address in block.children().filter_map(|item| Jid::parse(item.attribute("jid")?).ok()) {
-            if self.all_listeners().subscriptions().contains_key(address.bare()) {
+            if self.is_subscribed(address.bare()) || self.may_subscribe_unloaded(address.bare()) {
                 self.record_change(room_chat_name(address.bare()));
             }
         }

@@ -16,7 +16,6 @@ mod tigase_rooms;
 mod title;
 mod undecided;
 mod xep_0357_push;
-mod xep_0492_muted;
 
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,

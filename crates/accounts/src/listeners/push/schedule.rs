@@ -9,7 +9,6 @@ use super::PushView;
 use super::notification::WakeTrigger;
 use super::publish::PendingPush;
 use super::xep_0357_push::PushRegistration;
-use super::xep_0492_muted::is_muted;
 use stentor_engine::QueryResult;
 use stentor_entity_core::node_model::item;
 use stentor_entity_core::protocol::push::PushApp;
@@ -133,19 +132,9 @@ impl PushView<'_> {
     fn on_bookmarks(&mut self, check: u64, bookmarks: &[QueryResult]) {
         let (clients, mut triggers) = self.undecided.end_mute_check(check);
         let mut bookmarks = bookmarks.iter();
-        triggers.retain(|trigger| {
-            let bookmark = item::parse_item(bookmarks.next()).and_then(|item| item.payload());
-            let nicknames = self.nicknames_in(trigger.chat());
-            bookmark.is_none_or(|bookmark| !is_muted(self.jid(), &bookmark, &nicknames, trigger.stanza()))
-        });
+        triggers
+            .retain(|trigger| !self.is_muted_by_bookmark(bookmarks.next(), trigger.chat(), trigger.stanza()));
         self.wake(self.now.unix, &clients, triggers);
-    }
-
-    /// The nicknames that the account's clients and its subscription have in this room.
-    fn nicknames_in(&self, room: &str) -> Vec<&str> {
-        let of_clients = self.clients().iter().filter_map(|client| client.occupant_jid(room)?.resource());
-        let subscription = self.all_listeners().subscriptions().get(room);
-        of_clients.chain(subscription.map(|subscription| subscription.nick.as_str())).collect()
     }
 
     /// Wakes these clients for these messages.

@@ -5,7 +5,7 @@
 //! then has a notification, which only the app can read.
 
 use super::notification::Notification;
-use super::xep_0492_muted::mentions;
+use crate::user::mentions;
 use aes_gcm::Aes128Gcm;
 use aes_gcm::aead::Aead;
 use base64::Engine;

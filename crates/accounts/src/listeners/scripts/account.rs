@@ -95,6 +95,7 @@ impl AccountListener for AccountScripts {
     fn on_fact(account: &mut AccountScriptsView<'_>, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Removing { .. } => account.refuse_waiting_logins(),
+            AccountFact::RoomsToRecheck(rooms) => account.recheck_rooms(rooms),
             _ if account.hosts().scripts.is_empty() => {}
             // Otherwise a script that responds to each message would respond to its own.
             AccountFact::EventEmitted(change)
@@ -402,7 +403,7 @@ impl<'a> AccountScriptsView<'a> {
             self.out.put(STATE, CLAIMS_RECORD, stored::encode(&[&claims]));
             let previous = std::mem::replace(&mut self.claims, claims);
             if without_token_claims(previous) != without_token_claims(self.claims.clone()) {
-                self.recheck_subscriptions();
+                self.report_changed_claims();
             }
         }
         Ok(HandlerResponse::Empty)

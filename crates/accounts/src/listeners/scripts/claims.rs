@@ -1,7 +1,7 @@
 //! Passes an account's claims to the scripts of rooms. Only the rooms of the account's own host learn them.
 
 use super::AccountScripts;
-use crate::user::AccountView;
+use crate::user::{AccountFact, AccountView};
 use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::LoginClaims;
@@ -37,17 +37,21 @@ impl AccountView<'_, AccountScripts> {
         }
     }
 
-    /// Lets the rooms to which the account subscribes decide again, after its claims have changed.
-    pub(super) fn recheck_subscriptions(&mut self) {
-        let mut checks = Vec::new();
-        for subscription in self.all_listeners().subscriptions().values() {
-            let Ok(room) = BareJid::parse(&subscription.room) else { continue };
-            if !subscription.is_over && self.learns_claims(&room.to_jid()) {
-                let mut check = SubscriberCheck {}.to_message(self.jid(), &room);
-                self.add_claims(&mut check);
-                checks.push((EntityKey::Room(room), check));
-            }
+    /// Reports that the claims have changed, if the scripts of rooms get them.
+    pub(super) fn report_changed_claims(&mut self) {
+        if self.has_room_hooks() {
+            self.emit(AccountFact::ClaimsChanged);
         }
+    }
+
+    /// Lets these rooms decide about the account again, with its claims.
+    pub(super) fn recheck_rooms(&mut self, rooms: &[BareJid]) {
+        let check = |room: &BareJid| {
+            let mut check = SubscriberCheck {}.to_message(self.jid(), room);
+            self.add_claims(&mut check);
+            (EntityKey::Room(room.clone()), check)
+        };
+        let checks: Vec<_> = rooms.iter().map(check).collect();
         self.post(checks);
     }
 
@@ -61,10 +65,14 @@ impl AccountView<'_, AccountScripts> {
 
     /// True for an address in a room of the account's host, if scripts decide there.
     fn learns_claims(&self, to: &Jid) -> bool {
-        let hosts = self.hosts();
-        let domain = self.jid().domain();
-        (hosts.has_hook(ScriptHook::RoomEnter, domain) || hosts.has_hook(ScriptHook::RoomCreate, domain))
+        self.has_room_hooks()
             && to.local().is_some()
-            && hosts.muc_domain(domain) == Some(to.domain())
+            && self.hosts().muc_domain(self.jid().domain()) == Some(to.domain())
+    }
+
+    fn has_room_hooks(&self) -> bool {
+        [ScriptHook::RoomEnter, ScriptHook::RoomCreate]
+            .into_iter()
+            .any(|hook| self.hosts().has_hook(hook, self.jid().domain()))
     }
 }

@@ -1,27 +1,30 @@
 //! The account's side: it stores its subscriptions, and handles the notices of their rooms.
 
 use super::delivery::SubscriptionPage;
+use super::overflow::{OVERFLOW_RECORD, SubscriptionOverflow};
 use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
 use std::collections::BTreeSet;
-use stentor_engine::{EntityKey, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery};
-use stentor_entity_core::account_model::collection::STATE;
+use stentor_engine::{
+    Collection, EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors,
+    StoreQuery,
+};
+use stentor_entity_core::account_model::collection::{STATE, SUBSCRIPTIONS};
 use stentor_entity_core::protocol::subscriptions::{
     DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
-    RoomSubscription, RoomSubscriptionEnd, SubscriberMessage, SubscriptionActor, SubscriptionGap,
-    TransientEventMarker,
+    RoomSubscription, RoomSubscriptionEnd, SUBSCRIPTION_PREFIX, SubscriberMessage, SubscriptionActor,
+    SubscriptionGap, TransientEventMarker,
 };
 use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::room_model::RoomMessage;
-use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
+use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::stanza::xep_0045_status::codes;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, IqType, Jid, MessageType, PresenceType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
-/// The prefix of the name of each subscription's record.
-const SUBSCRIPTION_PREFIX: &str = "subscription ";
-/// Subscriptions of one account.
-const SUBSCRIPTIONS_MAX: usize = 1_000;
+/// Subscriptions of one account. Below format level 5, all of them are loaded with it.
+const SUBSCRIPTIONS_MAX: usize = 100_000;
+const LEVEL_4_SUBSCRIPTIONS_MAX: usize = 1_000;
 /// Gaps of one subscription. With a further one, the messages before the oldest are no longer delivered.
 const GAPS_MAX: usize = 100;
 /// Milliseconds until positions that have moved are stored.
@@ -32,7 +35,9 @@ const MISSED_MAX: u32 = 16;
 /// The subscriptions of an account.
 #[derive(Default)]
 pub(crate) struct AccountMucSub {
+    /// Those that are loaded with the account, and those of `overflow` that are in use.
     pub(super) all: RoomSubscriptions,
+    pub(super) overflow: SubscriptionOverflow,
     /// The rooms whose subscriptions differ from their records.
     pub(super) unsaved: BTreeSet<Box<str>>,
     /// The rooms whose logs are being read.
@@ -44,18 +49,24 @@ pub(crate) struct AccountMucSub {
 pub(super) type AccountMucSubView<'a> = AccountView<'a, AccountMucSub>;
 
 impl AccountListener for AccountMucSub {
-    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[(SUBSCRIPTION_PREFIX, |state, record| {
-        state.all.extend(
-            stored::decode::<RoomSubscription>(record)
-                .map(|subscription| (subscription.room.as_str().into(), subscription)),
-        );
-        state.is_due = true;
-    })];
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
+        (SUBSCRIPTION_PREFIX, |state, record| {
+            state.all.extend(
+                stored::decode::<RoomSubscription>(record)
+                    .map(|subscription| (subscription.room.as_str().into(), subscription)),
+            );
+            state.is_due = true;
+        }),
+        (OVERFLOW_RECORD, |state, record| {
+            state.overflow = stored::decode(record).unwrap_or_default();
+            state.is_due = true;
+        }),
+    ];
 
     #[inline]
     fn on_fact(account: &mut AccountMucSubView<'_>, fact: AccountFact<'_>) {
         match fact {
-            AccountFact::ClientAwake(_) | AccountFact::PresenceSent(_) if !account.all.is_empty() => {
+            AccountFact::ClientAwake(_) | AccountFact::PresenceSent(_) if account.has_any() => {
                 account.is_due = true
             }
             AccountFact::EventEnd { is_reattaching: false }
@@ -63,17 +74,17 @@ impl AccountListener for AccountMucSub {
             {
                 account.deliver_all()
             }
-            AccountFact::PresenceReceived(presence) if !account.all.is_empty() => {
+            AccountFact::PresenceReceived(presence) if account.has_any() => {
                 account.sync_with_session(presence)
             }
+            AccountFact::SubscriptionsRead { rooms, records } => account.take_records(rooms, records),
+            AccountFact::RoomRead(room, up_to) => account.skip_read(room, up_to.0),
             AccountFact::Retiring if !account.unsaved.is_empty() => account.save_all(),
-            AccountFact::Removing { .. } => {
-                let rooms = account.all.keys().filter_map(|room| BareJid::parse(room).ok());
-                let messages: Vec<_> = rooms.map(|room| account.decline(room)).collect();
-                if !messages.is_empty() {
-                    account.post(messages);
-                }
+            AccountFact::LeavingRooms { subscriptions, .. } if account.overflow.has_records() => {
+                account.decline_all(subscriptions.iter().map(|record| record.key.clone()).collect());
+                account.drop_overflow();
             }
+            AccountFact::Removing { .. } => account.decline_all(account.all.keys().cloned().collect()),
             _ => {}
         }
     }
@@ -85,64 +96,43 @@ impl AccountListener for AccountMucSub {
         filter_stage: FilterStage,
         stanza: &Stanza,
     ) -> FilterStep {
-        let Some((_, child)) = (filter_stage == FilterStage::First).then(|| stanza.child_in(NS)).flatten()
-        else {
-            return FilterStep::Continue;
-        };
-        if !stanza.is_error()
-            && let Some(notice) = SubscriberMessage::decode(Some(&stanza.element(child)))
-            && let Some(room) = stanza.from().map(Jid::to_bare)
-        {
-            let is_end = matches!(notice, SubscriberMessage::RoomSubscriptionEnd(_));
-            let step =
-                if is_end { account.check_end_actor(stanza) } else { account.check_actor(&room, stanza) };
-            match step {
-                FilterStep::Continue => account.handle_notice(notice, room, stanza),
-                deferred @ FilterStep::Done(ForwardOutcome::Deferred) => return deferred,
-                FilterStep::Done(_) if is_end => account.handle_notice(notice, room, &without_reason(stanza)),
-                FilterStep::Done(_) => {
-                    let (room, message) = account.decline(room);
-                    account.out.relay(room, message);
-                }
+        match filter_stage {
+            FilterStage::First if stanza.child_in(NS).is_some() => account.receive_notice(stanza),
+            FilterStage::Last if stanza.kind() == StanzaKind::Iq => {
+                FilterStep::consumed_if(account.complete_list(stanza))
             }
+            _ => FilterStep::Continue,
         }
-        FilterStep::CONSUMED
     }
 
-    /// Fills in a client's request for its subscriptions, since the room service does not know them.
     fn rewrite_outgoing(account: &mut AccountMucSubView<'_>, _: usize, stanza: &mut Stanza) {
-        if stanza.kind() != StanzaKind::Iq
-            || stanza.iq_type() != IqType::Get
-            || !stanza.has_child("subscriptions", ns::MUCSUB)
-        {
-            return;
-        }
-        let Some(service) = stanza.to().filter(|to| account.hosts().is_room_service(to.as_str())) else {
-            return;
-        };
-        let is_at_service = |subscription: &&RoomSubscription| {
-            subscription.room.split_once('@').is_some_and(|(_, at)| at == service.as_str())
-        };
-        let current = account.all.values().filter(|subscription| !subscription.is_over).filter(is_at_service);
-        let list =
-            mucsub::subscriptions_element(current.map(|subscription| {
-                (Some(&*subscription.room), &*subscription.nick, subscription.log.nodes)
-            }));
-        stanza.remove(|child| child.namespace == ns::MUCSUB);
-        stanza.push(&list);
+        account.fill_in_list(stanza);
+    }
+
+    fn waits_for(&self, sender: &Jid) -> bool {
+        self.overflow.is_wanted(sender.bare())
     }
 
     fn on_timer(account: &mut AccountMucSubView<'_>, _: u64) {
         account.is_due = true;
         account.save_all();
+        account.resume_overflow();
     }
 
     fn subscriptions(&self) -> Option<&RoomSubscriptions> {
         Some(&self.all)
     }
 
+    fn must_read_subscription(&self, room: &str) -> bool {
+        !self.all.contains_key(room) && self.overflow.may_have(room)
+    }
+
+    fn stores(&self, collection: Collection) -> bool {
+        collection == SUBSCRIPTIONS && self.overflow.has_records()
+    }
+
     fn is_idle(&self) -> bool {
-        self.reading.is_empty()
+        self.reading.is_empty() && self.overflow.is_idle()
     }
 }
 
@@ -175,9 +165,76 @@ fn without_reason(stanza: &Stanza) -> Stanza {
 }
 
 impl AccountMucSubView<'_> {
+    fn has_any(&self) -> bool {
+        self.existing_state().is_some_and(|state| !state.all.is_empty() || state.overflow.has_records())
+    }
+
+    /// Handles a stanza with one of the protocol's elements.
+    pub(super) fn receive_notice(&mut self, stanza: &Stanza) -> FilterStep {
+        let element =
+            stanza.child_in(NS).filter(|_| !stanza.is_error()).map(|(_, child)| stanza.element(child));
+        let Some(notice) = SubscriberMessage::decode(element.as_ref()) else { return FilterStep::CONSUMED };
+        let Some(room) = stanza.from().map(Jid::to_bare) else { return FilterStep::CONSUMED };
+        let is_end = matches!(notice, SubscriberMessage::RoomSubscriptionEnd(_));
+        let is_new = matches!(notice, SubscriberMessage::RoomSubscription(_));
+        if self.must_read_subscription(room.as_str()) {
+            return self.read_for_notice(&room, stanza, is_new || is_end);
+        }
+        self.serve(room.as_str());
+        if is_new && let Err(condition) = self.check_capacity(&room) {
+            return self.refuse(room, condition);
+        }
+        let step = if is_end { self.check_end_actor(stanza) } else { self.check_actor(&room, stanza) };
+        match step {
+            FilterStep::Continue => self.handle_notice(notice, room, stanza),
+            FilterStep::Done(ForwardOutcome::Deferred) => return step,
+            FilterStep::Done(_) if is_end => self.handle_notice(notice, room, &without_reason(stanza)),
+            FilterStep::Done(_) => return self.refuse(room, StanzaCondition::Forbidden),
+        }
+        FilterStep::CONSUMED
+    }
+
+    /// Checks that the account can have a subscription to this room.
+    fn check_capacity(&mut self, room: &BareJid) -> Result<(), StanzaCondition> {
+        if !self.status().exists {
+            return Err(StanzaCondition::ItemNotFound);
+        }
+        let max = if self.hosts().level >= FormatLevel::NEWEST {
+            SUBSCRIPTIONS_MAX
+        } else {
+            LEVEL_4_SUBSCRIPTIONS_MAX
+        };
+        if self.all.contains_key(room.as_str()) || self.preloaded_count() + self.overflow.count() < max {
+            return Ok(());
+        }
+        self.notify_limit(&format!(
+            "An account can subscribe to at most {max} rooms, so the subscription to {room} was cancelled. \
+             Unsubscribe from another room first."
+        ));
+        Err(StanzaCondition::ResourceConstraint)
+    }
+
+    /// Refuses a new subscription. The condition tells the room whether to try again, which the previous release cannot.
+    fn refuse(&mut self, room: BareJid, condition: StanzaCondition) -> FilterStep {
+        if self.hosts().level >= FormatLevel::NEWEST {
+            return FilterStep::Done(ForwardOutcome::Rejected(condition.into()));
+        }
+        let (room, message) = self.decline(room);
+        self.out.relay(room, message);
+        FilterStep::CONSUMED
+    }
+
     fn decline(&self, room: BareJid) -> (EntityKey, Stanza) {
         let message = DeclineSubscription {}.to_message(self.jid(), &room);
         (EntityKey::Room(room), message)
+    }
+
+    fn decline_all(&mut self, rooms: Vec<Box<str>>) {
+        let rooms = rooms.iter().filter_map(|room| BareJid::parse(room).ok());
+        let messages: Vec<_> = rooms.map(|room| self.decline(room)).collect();
+        if !messages.is_empty() {
+            self.post(messages);
+        }
     }
 
     /// The readable part of a room's log, unless the account has no subscription there or that has ended.
@@ -211,7 +268,9 @@ impl AccountMucSubView<'_> {
     /// Passes on the part of a room's message that is meant for the clients, if it has one.
     fn show_change(&mut self, stanza: &Stanza) {
         let notice = client_part(stanza);
-        if notice.children().next().is_some() {
+        if notice.has_child("no-store", ns::HINTS) {
+            self.receive_transient(notice);
+        } else if notice.children().next().is_some() {
             self.receive_message(notice);
         }
     }
@@ -248,9 +307,7 @@ impl AccountMucSubView<'_> {
                 self.deliver_room(&room, None);
             }
             (SubscriberMessage::RoomLogTailNotice(RoomLogTailNotice { id }), Some(_)) => {
-                self.save(name);
-                let ack = RoomLogTailAck { id }.to_message(self.jid(), &room);
-                self.out.relay(EntityKey::Room(room), ack);
+                self.decide_missed(room, id)
             }
             (SubscriberMessage::TransientEventMarker(TransientEventMarker {}), Some(_)) => {
                 self.forward_transient_event(name, stanza)
@@ -258,6 +315,7 @@ impl AccountMucSubView<'_> {
             (SubscriberMessage::RoomSubscriptionEnd(RoomSubscriptionEnd { last }), Some(_)) => {
                 if let Some(subscription) = self.all.get_mut(name) {
                     subscription.is_over = true;
+                    subscription.undecided_after = None;
                     subscription.log.last = last.map_or(subscription.log.position, |last| last.0);
                 }
                 self.record_change(name);
@@ -268,23 +326,18 @@ impl AccountMucSubView<'_> {
         }
     }
 
+    /// Tells the room that its messages up to `id` need no further poll.
+    pub(super) fn confirm_poll(&mut self, room: BareJid, id: LogId) {
+        self.save(room.as_str());
+        let ack = RoomLogTailAck { id }.to_message(self.jid(), &room);
+        self.out.relay(EntityKey::Room(room), ack);
+    }
+
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
-        let old = self.all.get(room.as_str()).cloned();
-        let is_full = old.is_none() && self.all.len() >= SUBSCRIPTIONS_MAX;
-        if is_full {
-            self.notify_limit(&format!(
-                "An account can subscribe to at most {SUBSCRIPTIONS_MAX} rooms, so the subscription to {room} was \
-                 cancelled. Unsubscribe from another room first."
-            ));
-        }
-        if is_full || !self.status().exists {
-            let (room, message) = self.decline(room);
-            self.out.relay(room, message);
-            return;
-        }
-        if let Some(old) = old {
-            self.continue_subscription(old, &mut new);
+        match self.all.get(room.as_str()).cloned() {
+            Some(old) => self.continue_subscription(old, &mut new),
+            None => self.place_new(room.as_str()),
         }
         self.all.insert(room.as_str().into(), new);
         self.record_change(room.as_str());
@@ -299,6 +352,7 @@ impl AccountMucSubView<'_> {
         new.log.start = old.log.start;
         new.log.position = old.log.position;
         new.gaps = old.gaps;
+        new.undecided_after = old.undecided_after;
         if !old.is_over || gap.last <= gap.after {
             return;
         }
@@ -330,10 +384,26 @@ impl AccountMucSubView<'_> {
 
     /// Records that the room's log reaches `last`. The room polls until that is stored.
     fn advance_log_end(&mut self, room: &str, last: u64) {
-        if let Some(subscription) = self.all.get_mut(room).filter(|subscription| subscription.log.last < last)
+        let watches_missed = self.watches_missed();
+        if let Some(subscription) = self.all.get_mut(room)
+            && subscription.log.last < last
         {
+            if watches_missed {
+                subscription.undecided_after.get_or_insert(subscription.log.last);
+            }
             subscription.log.last = last;
             self.record_change(room);
+        }
+    }
+
+    /// Moves the position past the messages that the person has read, so that no new client gets them.
+    fn skip_read(&mut self, room: &str, up_to: u64) {
+        if let Some(subscription) = self.all.get_mut(room)
+            && subscription.log.position < up_to
+        {
+            subscription.log.position = up_to.min(subscription.log.last);
+            self.mark_unsaved(room);
+            self.save(room);
         }
     }
 
@@ -350,23 +420,32 @@ impl AccountMucSubView<'_> {
     }
 
     /// Stores a subscription that has changed. Deletes one that is over and has nothing more to deliver.
-    fn save(&mut self, room: &str) {
+    pub(super) fn save(&mut self, room: &str) {
         if !self.unsaved.remove(room) {
             return;
         }
         let Some(subscription) = self.all.get(room) else { return };
-        let name = format!("{SUBSCRIPTION_PREFIX}{room}");
-        let record = stored::encode(subscription);
-        let cursor = RoomCursors::cursor_name(room);
-        if !subscription.is_over || subscription.log.position < subscription.log.last {
-            self.out.put(STATE, name, record);
-            return;
+        let is_finished = subscription.is_over && !subscription.has_undelivered();
+        let record = (!is_finished).then(|| stored::encode(subscription));
+        match record {
+            _ if self.overflow.is_loaded(room) => self.save_overflow(room, record),
+            Some(record) => self.out.put(STATE, format!("{SUBSCRIPTION_PREFIX}{room}"), record),
+            None => self.out.delete(STATE, format!("{SUBSCRIPTION_PREFIX}{room}")),
         }
+        if is_finished {
+            self.unload(room);
+        }
+    }
+
+    /// Removes a subscription from memory, with the clients' cursors.
+    pub(super) fn unload(&mut self, room: &str) {
         self.all.remove(room);
-        self.out.delete(STATE, name);
+        let cursor = RoomCursors::cursor_name(room);
         for client in 0..self.clients().len() {
             self.update_client(client, |_, cursors| {
-                let Some(cursors) = cursors.as_mut() else { return false };
+                let Some(cursors) = cursors.as_mut().filter(|cursors| cursors.get(&cursor).is_some()) else {
+                    return false;
+                };
                 cursors.end(&cursor);
                 true
             });
@@ -419,11 +498,13 @@ impl AccountMucSubView<'_> {
     /// Moves a client's cursor when it gets its own presence in a room, because its occupant session has begun or is
     /// about to end.
     fn sync_with_session(&mut self, presence: &Stanza) {
-        let room = presence.from().filter(|from| self.all.contains_key(from.bare())).map(Jid::to_bare);
-        let Some(room) = room else { return };
+        let is_room =
+            |from: &&Jid| self.all.contains_key(from.bare()) || self.may_subscribe_unloaded(from.bare());
+        let Some(room) = presence.from().filter(is_room).map(Jid::to_bare) else { return };
         if !codes(presence).contains(&110) {
             return;
         }
+        self.serve(room.as_str());
         let client = self
             .clients()
             .iter()

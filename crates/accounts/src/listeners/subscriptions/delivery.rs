@@ -54,16 +54,30 @@ fn acknowledged(client: &Resource, room: &BareJid, log: &RoomLogRange, cursor: S
     open.map(|id| id.0.saturating_sub(1)).fold(cursor.at.min(log.last), u64::min)
 }
 
+/// True if the client is in the room, or has a cursor there and has not acknowledged all messages.
+pub(super) fn is_in_use_by(client: &Resource, room: &BareJid, log: &RoomLogRange) -> bool {
+    let Some(cursors) = &client.room_cursors else { return false };
+    let position =
+        cursors.get(&RoomCursors::cursor_name(room.as_str())).and_then(|cursor| log.ids.decode(cursor.last?));
+    let is_behind = |at: LogId| {
+        acknowledged(client, room, log, SubscriberCursor { at: at.0, until: None, next_skip: None })
+            < log.last
+    };
+    cursors.get(room.as_str()).is_some() || position.is_some_and(is_behind)
+}
+
 impl AccountMucSubView<'_> {
     pub(super) fn deliver_all(&mut self) {
         self.is_due = false;
-        if self.clients().is_empty() {
-            return;
+        if !self.clients().is_empty() {
+            self.load_rooms_of_clients();
+            let rooms = self.all.keys().filter(|room| self.overflow.is_served(room));
+            for room in rooms.filter_map(|room| BareJid::parse(room).ok()).collect::<Vec<_>>() {
+                self.deliver_room(&room, None);
+            }
         }
-        let rooms = self.all.keys();
-        for room in rooms.filter_map(|room| BareJid::parse(room).ok()).collect::<Vec<_>>() {
-            self.deliver_room(&room, None);
-        }
+        self.trim_overflow();
+        self.read_backlog();
     }
 
     /// Delivers as much of a page as the clients can take, moves the position, and reads on for those that are behind.

@@ -4,6 +4,9 @@
 
 mod account;
 mod delivery;
+mod listing;
+mod missed;
+mod overflow;
 mod received;
 
 pub(crate) use account::AccountMucSub;

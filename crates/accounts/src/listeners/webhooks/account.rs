@@ -82,7 +82,8 @@ impl AccountListener for AccountWebhooks {
             }
             AccountFact::SurvivorsKnown => account.request_missed_messages(),
             AccountFact::Retiring => account.store_positions(),
-            _ if !account.has_webhook(WebhookEventKind::RoomMessageOffline) => {}
+            AccountFact::MissedInRoom(message) => account.emit_room_missed_event(message),
+            _ if !account.watches_occupants() => {}
             AccountFact::DeliveredTransient(message) => {
                 account.emit_missed_in_room(message);
                 account.track_room_message(message);

@@ -17,7 +17,6 @@ use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
 use stentor_entity_core::room_model::is_subject;
 use stentor_entity_core::state::stored;
-use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, StanzaKind, ns};
 
 /// The name of the record, in the collection `state`.
@@ -107,7 +106,7 @@ impl AccountWebhooksView<'_> {
             return;
         }
         let mut all = Vec::new();
-        if self.has_webhook(WebhookEventKind::RoomMessageOffline) {
+        if self.watches_occupants() {
             all.extend(self.clients().iter().flat_map(positions_of));
         }
         if all.is_empty() && self.positions.all.is_empty() {
@@ -182,7 +181,7 @@ impl AccountWebhooksView<'_> {
         let Some(missed) = MissedMessages::from_stanza(stanza) else { return false };
         for message in missed.all.iter().filter_map(|xml| Stanza::parse(xml).ok()) {
             if self.status().check_active().is_ok() && !self.is_from_blocked(&message) {
-                self.emit_room_offline_event(&message);
+                self.emit_occupant_events(&message);
             }
         }
         true

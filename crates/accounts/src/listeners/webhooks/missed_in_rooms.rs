@@ -1,9 +1,13 @@
-//! The event for a room's message that an occupant misses, because the stream has no connection. The room counts such
-//! a client as present, so the account makes the event.
+//! The events for a room's message that the person misses. The room counts an occupant whose stream has no connection as
+//! present, and does not know what a subscriber's clients have got. So the account makes these events.
 
 use super::account::AccountWebhooksView;
 use crate::user::Resource;
-use serde_json::json;
+use serde_json::{Value, json};
+use stentor_engine::StoreQuery;
+use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
+use stentor_entity_core::node_model::item;
+use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 
@@ -21,14 +25,14 @@ impl AccountWebhooksView<'_> {
         let is_first = |client: &Resource| message.to().and_then(Jid::resource) == Some(client.name());
         if occupants.clone().all(|client| client.session.is_none()) && occupants.next().is_some_and(is_first)
         {
-            self.emit_room_offline_event(message);
+            self.emit_occupant_events(message);
         }
     }
 
     /// A room's message is for a client that no longer exists, as after a crash. The room has counted it as present.
     pub(crate) fn emit_for_lost_client(&mut self, message: &Stanza, room: &str) {
         if self.clients().iter().all(|resource| resource.occupant_jid(room).is_none()) {
-            self.emit_room_offline_event(&stentor_entity_core::protocol::occupant_session::without_signals(
+            self.emit_occupant_events(&stentor_entity_core::protocol::occupant_session::without_signals(
                 message,
             ));
         }
@@ -50,24 +54,67 @@ impl AccountWebhooksView<'_> {
                 && message.from().is_some_and(|from| is_alone(from.bare()))
         });
         for message in messages.collect::<Vec<_>>() {
-            self.emit_room_offline_event(&message);
+            self.emit_occupant_events(&message);
         }
+    }
+
+    /// True if a webhook gets events about the messages that occupants miss.
+    pub(super) fn watches_occupants(&self) -> bool {
+        self.has_webhook(WebhookEventKind::RoomMessageOffline)
+            || self.has_webhook(WebhookEventKind::RoomMessageMissed)
+    }
+
+    /// Emits the events for a message that an occupant has missed.
+    pub(super) fn emit_occupant_events(&mut self, message: &Stanza) {
+        let Some(room) = message.from().map(Jid::bare) else { return };
+        if self.notification_kind(message).is_none() {
+            return;
+        }
+        let more = json!({ "room": room, "author": null, "absent": [self.jid().as_str()] });
+        self.emit_room_event(WebhookEventKind::RoomMessageOffline, message, more);
+
+        // The subscription decides for a subscriber, since another client may get the message.
+        let subscription = self.all_listeners().subscriptions().get(room);
+        if !self.has_webhook(WebhookEventKind::RoomMessageMissed)
+            || subscription.is_some_and(|own| !own.is_over)
+        {
+            return;
+        }
+        let mut queries = vec![item::query(ns::BOOKMARKS, room)];
+        if self.may_subscribe_unloaded(room) {
+            queries.push(StoreQuery::Record { collection: SUBSCRIPTIONS, key: room.into() });
+        }
+        let (chat, missed) = (room.to_owned(), message.clone());
+        let is_reading = (queries.len() > 1 || self.all_listeners().has_records_in(item::NODES))
+            && self.query(queries, move |account, results| {
+                let subscription = results.get(1..).and_then(RoomSubscription::from_results);
+                if subscription.is_none_or(|own| own.is_over)
+                    && !account.is_muted_by_bookmark(results.first(), &chat, Some(&missed))
+                {
+                    account.emit_room_missed_event(&missed);
+                }
+            });
+        if !is_reading {
+            self.emit_room_missed_event(message);
+        }
+    }
+
+    pub(super) fn emit_room_missed_event(&mut self, message: &Stanza) {
+        let more = json!({ "account": self.jid().as_str(), "room": message.from().map(Jid::bare) });
+        self.emit_room_event(WebhookEventKind::RoomMessageMissed, message, more);
     }
 
     /// A stream may lose its connection twice before it acknowledges a message. So the event's id comes from the
     /// message.
-    pub(super) fn emit_room_offline_event(&mut self, message: &Stanza) {
-        let Some(from) = message.from() else { return };
-        let room = from.bare();
-        if self.notification_kind(message).is_none() {
+    fn emit_room_event(&mut self, kind: WebhookEventKind, message: &Stanza, more: Value) {
+        let Some(room) = message.from().map(Jid::bare) else { return };
+        if !self.has_webhook(kind) {
             return;
         }
         let ids = message.children().filter(|child| child.is("stanza-id", ns::STANZA_IDS));
         let by_room = ids.map(|child| message.element(child)).find(|id| id.attribute("by") == Some(room));
         let id = by_room.as_ref().and_then(|id| id.attribute("id"));
-        let more = json!({ "room": room, "author": null, "absent": [self.jid().as_str()] });
-        let event_draft =
-            EventDraft::new(WebhookEventKind::RoomMessageOffline, message_data(message, id, more));
+        let event_draft = EventDraft::new(kind, message_data(message, id, more));
         let event_draft = EventDraft { identity: id.map(|id| format!("{room} {id}")), ..event_draft };
         self.emit_event(event_draft.with_text(EventText::Message(message)));
     }

@@ -63,7 +63,7 @@ impl User {
         }
         self.end_sessions_if_closed(now, effects);
         self.end_subscriptions(now, effects);
-        if self.account.is_some() && self.has_undelivered() {
+        if self.account.is_some() && self.must_read_before_removal() {
             request.set_from(Some(self.jid.to_domain().to_jid()));
             let (queries, next) = self.bounce_query(Box::new(|_, _, _| {}));
             self.read_for_server(&request, queries, next, effects);

@@ -9,6 +9,7 @@ use crate::user::{AccountFact, FEATURES, User};
 use stentor_engine::{
     CommandReply, Effects, EntityKey, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery,
 };
+use stentor_entity_core::account_model::collection::{MEMBERSHIPS, SUBSCRIPTIONS};
 use stentor_entity_core::account_model::status::check_self_removal;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::InternalElement;
@@ -31,7 +32,7 @@ impl User {
                 effects.reply(request_id, reply);
             }
         };
-        if self.account.is_none() || !self.has_undelivered() {
+        if self.account.is_none() || !self.must_read_before_removal() {
             return finish(self, now, effects);
         }
         let mut request = Stanza::iq(IqType::Set, "remove").with_from(self.jid.to_domain());
@@ -69,7 +70,7 @@ impl User {
         continuation: RemovalContinuation,
         effects: &mut Effects,
     ) -> HandlerResult {
-        if self.has_undelivered() {
+        if self.must_read_before_removal() {
             let (queries, next) = self.bounce_query(continuation);
             return Ok(iq::HandlerResponse::Query(queries, next));
         }
@@ -77,25 +78,36 @@ impl User {
         Ok(iq::HandlerResponse::Deferred)
     }
 
-    pub(super) fn has_undelivered(&self) -> bool {
+    /// True if the account has offline messages, or rooms that are not loaded with it.
+    pub(super) fn must_read_before_removal(&self) -> bool {
         self.inbox.undelivered().next().is_some()
+            || [MEMBERSHIPS, SUBSCRIPTIONS]
+                .into_iter()
+                .any(|collection| self.all_listeners().has_records_in(collection))
     }
 
-    /// The query for the offline messages, and the continuation that bounces them. Messages that arrive meanwhile
-    /// cause another query.
+    /// The queries for the offline messages and the further rooms, and the continuation that bounces the messages and
+    /// leaves the rooms. Messages that arrive meanwhile cause another query.
     pub(super) fn bounce_query(
         &self,
         continuation: RemovalContinuation,
     ) -> (Vec<StoreQuery>, iq::IqContinuation) {
         let waiting: Vec<LogId> = self.inbox.undelivered().collect();
         let next: iq::IqContinuation = Box::new(move |user, request, query_result, effects| {
-            let [QueryResult::Log(query_result)] = &query_result[..] else {
+            let [
+                QueryResult::Log(rows),
+                QueryResult::Records(memberships),
+                QueryResult::Records(subscriptions),
+            ] = &query_result[..]
+            else {
                 return Err(StanzaCondition::InternalServerError.into());
             };
-            user.bounce_messages(request.now, &waiting, query_result, effects);
+            user.bounce_messages(request.now, &waiting, rows, effects);
+            user.emit(request.now, AccountFact::LeavingRooms { memberships, subscriptions }, effects);
             user.bounce_and_finish(request, continuation, effects)
         });
-        (vec![StoreQuery::LogOpen { limit: ROWS_MAX }], next)
+        let all = |collection| StoreQuery::Records { collection, after: None, limit: ROWS_MAX };
+        (vec![StoreQuery::LogOpen { limit: ROWS_MAX }, all(MEMBERSHIPS), all(SUBSCRIPTIONS)], next)
     }
 
     /// Settles these offline messages. The same write stores the errors for their senders.

@@ -7,9 +7,12 @@
 //! down, its senders cannot retransmit either. A new account keeps the records as its own.
 
 use crate::user::User;
+use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::timer::UserTimer;
 use stentor_engine::{Effects, StoreWrite};
 use stentor_entity_core::account_model::SUSPENDED;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::rooms::ForwardsSettled;
 
 /// Milliseconds for which the records are kept. A sender retransmits as soon as it is loaded after a takeover or a
 /// start, which takes seconds.
@@ -43,6 +46,24 @@ impl User {
             self.cancel_history_expiry(effects);
             self.delivery.delete_history(effects);
         }
+    }
+
+    /// Deletes the record of a room that will retransmit nothing. All records are loaded with the account, so thousands
+    /// of rooms would slow down each login. A few records stay, since deleting one costs a write.
+    pub(crate) fn handle_forwards_settled(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        let stanza = received.stanza;
+        let Some(room) = stanza.from().filter(|from| from.is_bare()) else { return FilterStep::Continue };
+        let Some(ForwardsSettled { id }) = ForwardsSettled::from_stanza(stanza) else {
+            return FilterStep::Continue;
+        };
+        if self.delivery.sender_count() > self.hosts.limits.preloaded_rooms_max {
+            self.delivery.forget_sender(&room.to_bare(), id, effects);
+        }
+        FilterStep::CONSUMED
     }
 
     /// Stops loading the entity for the sake of the records.

@@ -6,9 +6,12 @@ use crate::user::load::put_stream;
 use crate::user::timer::UserTimer;
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
+use stentor_engine::LogRow;
 use stentor_engine::{Effects, LogId, Now, StreamId};
 use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::delivery::{SettleUrgency, SettledEntry};
+use stentor_xmpp::Jid;
 
 /// Milliseconds after which settled entries are removed, even if nothing else is written.
 const SETTLE_DELAY: u64 = 2_000;
@@ -21,6 +24,23 @@ const SETTLE_SENT_DELAY: u64 = 10_000;
 const SETTLED_SENT_MAX: usize = 16;
 
 impl User {
+    /// Settles the archived messages of a chat among these rows, which the person has read. A client that was sent one
+    /// may still acknowledge it.
+    pub(crate) fn settle_read(&mut self, now: Now, with: &Jid, rows: &[LogRow], effects: &mut Effects) {
+        for row in rows {
+            let is_waiting = self.inbox.waiting.get(&row.id).is_some_and(|entry| {
+                entry.is_archived && entry.holders == 0 && !entry.is_error && !entry.is_device_only
+            });
+            if is_waiting
+                && LogEntry::parse(&row.value).is_ok_and(|entry| entry.is_in_chat(with, &self.hosts))
+            {
+                self.mark_delivered(row.id);
+            }
+        }
+        self.settle_acknowledged();
+        self.write_settled(now, effects);
+    }
+
     /// Called when the timer for received messages fires.
     pub(crate) fn settle_received(&mut self, now: Now, effects: &mut Effects) {
         self.write_settled_received(now, effects);

@@ -111,6 +111,7 @@ fn invitation_over_limit_evicts_no_earlier_one() {
 #[test]
 fn remembered_rooms_limit_sends_notice() {
     let mut scenario = Scenario::online(&[A]);
+    scenario.hosts_mut().level = stentor_engine::FormatLevel::PREVIOUS;
     let rooms = list(10_000, |number| format!(r#""{number}@rooms.a.example""#));
     scenario.stores(ALICE, ("state", "rooms"), &format!(r#"{{"v":1,"rooms":[{rooms}]}}"#));
     scenario.restarts();

@@ -181,8 +181,9 @@ fn invites_juliet(scenario: &mut Scenario) {
 fn invitation_room_and_private_messages_never_share_an_address() {
     let mut scenario = new_scenario();
     invites_juliet(&mut scenario);
-    subscribes(&mut scenario);
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 You are invited to the room {ROOM}.")]);
+    subscribes(&mut scenario);
+    assert_eq!(chats(&mut scenario), [""; 0]);
     writes(&mut scenario, ROMEO, ROOM, "welcome", "");
     writes(&mut scenario, ROMEO, &format!("{ROOM}/juliet"), "psst", "");
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 welcome"), format!("{ROOM}/romeo 1 psst")]);
@@ -190,10 +191,7 @@ fn invitation_room_and_private_messages_never_share_an_address() {
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 0 welcome"), format!("{ROOM}/romeo 1 psst")]);
     changes_chat(&mut scenario, &format!("{ROOM}/romeo"), "<read>true</read>");
     requests(&mut scenario, ROOM, "<unsubscribe xmlns='urn:xmpp:mucsub:0'/>");
-    assert_eq!(
-        chats(&mut scenario),
-        [format!("{ROOM} 0 You are invited to the room {ROOM}."), format!("{ROOM}/romeo 0 psst")]
-    );
+    assert_eq!(chats(&mut scenario), [format!("{ROOM}/romeo 0 psst")]);
 }
 
 #[test]

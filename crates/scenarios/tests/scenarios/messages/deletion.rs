@@ -246,9 +246,9 @@ fn room_and_its_occupants_are_deleted_separately() {
     let accept = format!("<query xmlns='{MUC}#owner'><x xmlns='jabber:x:data' type='submit'/></query>");
     scenario.sends(BOB, &format!("<iq type='set' id='c' to='{ROOM}'>{accept}</iq>"));
     let invite = format!("<x xmlns='{MUC}#user'><invite to='alice@a.example'/></x>");
-    scenario.sends(BOB, &format!("<message to='{ROOM}'>{invite}</message>"));
     scenario.sends(CAROL, &join("carol"));
     scenario.sends(ALICE, &join("alice"));
+    scenario.sends(BOB, &format!("<message to='{ROOM}'>{invite}</message>"));
     for (client, text) in [(BOB, "b1"), (CAROL, "c1")] {
         scenario
             .sends(client, &format!("<message to='{ROOM}/alice' type='chat'><body>{text}</body></message>"));

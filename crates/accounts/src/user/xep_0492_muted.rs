@@ -1,5 +1,5 @@
 //! XEP-0492 Chat notification settings, version 0.2.0: the chats of which a person wants notifications. Clients store
-//! this in the bookmark of a chat (XEP-0402). It decides which messages wake a phone. Not here: settings for single
+//! this in the bookmark of a chat (XEP-0402). It decides which messages wake a phone, or count as missed. Not here: settings for single
 //! clients (2.3).
 
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -58,7 +58,7 @@ pub(super) fn is_muted(
 }
 
 /// True if a message mentions the account or its nickname, by XEP-0372 or in its text.
-pub(super) fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bool {
+pub(crate) fn mentions(own: &BareJid, nick: Option<&str>, stanza: &Stanza) -> bool {
     let name = nick.or(own.local()).unwrap_or_default();
     let is_own_address = |address: Jid| {
         let is_in_room = stanza.from().is_some_and(|from| from.bare() == address.bare());

@@ -1,0 +1,134 @@
+//! What a subscriber has missed: the event for a backend, and the messages of the next login.
+
+use super::declarations::{ALICE, CAROL, declaration, declares};
+use super::subscribers::{between, logs_in, texts};
+use super::{A, C, R, says};
+use serde_json::Value;
+use stentor_engine::EntityCommand;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::conversations::{MuteChat, ReadChat};
+use stentor_entity_core::webhooks::WebhookEventKind;
+use stentor_scenarios::{Scenario, webhook};
+
+/// Alice is online, and Carol is not. Both are members.
+fn chat(replays_read: bool) -> Scenario {
+    let mut scenario = Scenario::archiving();
+    scenario.changes_profile(|profile| profile.replays_read = replays_read);
+    scenario.come_online(&[A]);
+    scenario.account(CAROL);
+    scenario.has_webhooks(&[webhook("app", &[WebhookEventKind::RoomMessageMissed])]);
+    declares(&mut scenario, R, &declaration(&[ALICE, CAROL], &[]));
+    scenario
+}
+
+/// Lets the decisions fall. Returns the account and the message of each event.
+fn missed(scenario: &mut Scenario) -> Vec<String> {
+    scenario.advance_time(30);
+    let line =
+        |event: &Value| ["account", "message_id"].map(|name| event["data"][name].as_str().unwrap()).join(" ");
+    scenario.receives("app").iter().map(line).collect()
+}
+
+fn acks_all(scenario: &mut Scenario, client: &str, count: &mut u32) {
+    *count += scenario
+        .take(client)
+        .iter()
+        .filter(|xml| xml.starts_with("<message") || xml.starts_with("<presence"))
+        .count() as u32;
+    scenario.acks(client, *count);
+}
+
+#[test]
+fn event_names_only_who_has_not_got_the_message() {
+    let mut scenario = chat(true);
+    scenario.sends(A, &says("offline"));
+    assert_eq!(missed(&mut scenario), [format!("{CAROL} offline")]);
+
+    let mut count = 0;
+    logs_in(&mut scenario, C);
+    scenario.sends(A, &says("read"));
+    scenario.advance_time(7);
+    acks_all(&mut scenario, C, &mut count);
+    assert_eq!(missed(&mut scenario), [""; 0]);
+
+    scenario.sends(A, &says("tunnel"));
+    assert_eq!(missed(&mut scenario), [format!("{CAROL} tunnel")]);
+    assert_eq!(missed(&mut scenario), [""; 0]);
+}
+
+#[test]
+fn event_follows_the_decision_of_push() {
+    let mut scenario = chat(true);
+    let reaction = "<reactions xmlns='urn:xmpp:reactions:0' id='x'/>";
+    scenario.sends(A, &format!("<message to='{R}' type='groupchat' id='r'>{reaction}</message>"));
+    assert_eq!(missed(&mut scenario), [""; 0]);
+    scenario.command(CAROL, EntityCommand::Request(MuteChat { with: R.to_owned(), seconds: None }.to_iq()));
+    scenario.sends(A, &says("muted"));
+    assert_eq!(missed(&mut scenario), [""; 0]);
+}
+
+#[test]
+fn each_missed_message_has_one_event_after_a_crash() {
+    let mut scenario = chat(true);
+    let ids: Vec<String> = (0..150).map(|number| format!("m{number}")).collect();
+    for id in &ids {
+        scenario.sends(A, &says(id));
+    }
+    scenario.crashes();
+    assert_eq!(missed(&mut scenario), ids.iter().map(|id| format!("{CAROL} {id}")).collect::<Vec<_>>());
+}
+
+#[test]
+fn member_without_an_account_misses_messages() {
+    let mut scenario = chat(true);
+    declares(&mut scenario, R, &declaration(&["dave@a.example"], &[]));
+    scenario.sends(A, &says("hi"));
+    let mut events = missed(&mut scenario);
+    events.sort();
+    assert_eq!(events, [format!("{CAROL} hi"), "dave@a.example hi".to_owned()]);
+}
+
+fn writes_to_carol(scenario: &mut Scenario, text: &str) {
+    scenario
+        .sends(A, &format!("<message to='{CAROL}' type='chat' id='{text}'><body>{text}</body></message>"));
+}
+
+#[test]
+fn login_skips_what_a_backend_has_marked_as_read() {
+    for (replays_read, expected) in [(true, "d1 d2 [r1] [r2]"), (false, "d2 [r2]")] {
+        let mut scenario = chat(replays_read);
+        scenario.sends(A, &says("r1"));
+        writes_to_carol(&mut scenario, "d1");
+        for with in [R, ALICE] {
+            scenario.command(
+                CAROL,
+                EntityCommand::Request(ReadChat { with: with.to_owned(), up_to: None }.to_iq()),
+            );
+        }
+        scenario.sends(A, &says("r2"));
+        writes_to_carol(&mut scenario, "d2");
+        scenario.crashes();
+        scenario.advance_time(10);
+        logs_in(&mut scenario, C);
+        let got = texts(&mut scenario, C);
+        let mut got: Vec<&str> = got.split(' ').collect();
+        got.sort_by_key(|text| text.starts_with('['));
+        assert_eq!(got.join(" "), expected);
+    }
+}
+
+#[test]
+fn login_skips_what_another_client_has_read_in_the_archive() {
+    let mut scenario = chat(false);
+    scenario.sends(A, &says("r1"));
+    let web = "carol@a.example/web";
+    scenario.connects(web);
+    scenario.sends(web, &format!("<iq type='set' id='m' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>"));
+    let id = between(between(&scenario.take(web).concat(), "<result", ">"), " id='", "'").to_owned();
+    let marker = format!("<displayed xmlns='urn:xmpp:chat-markers:0' id='{id}'/>");
+    scenario.sends(web, &format!("<message to='{R}' type='groupchat' id='d'>{marker}</message>"));
+    scenario.closes(web);
+    scenario.sends(A, &says("r2"));
+    logs_in(&mut scenario, C);
+    assert_eq!(texts(&mut scenario, C), "[r2]");
+}
