@@ -83,6 +83,16 @@ pub const PEER_CONNECT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The timeout for a connection that an operator has requested. An attempt ends after a minute in any case.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(65);
 
+/// How long an operation waits for the accounts and the scripts to accept new subscriptions.
+pub const SUBSCRIPTION_WAIT: Duration = Duration::from_secs(5);
+/// The first pause before it asks the room again. The pause doubles up to [`SUBSCRIPTION_POLL_INTERVAL_MAX`].
+pub const SUBSCRIPTION_POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
+/// The longest such pause.
+pub const SUBSCRIPTION_POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// Profiles that are read at a time for the nicknames of a room's members.
+pub const CONCURRENT_PROFILE_READS_MAX: usize = 32;
+
 /// The size of an announcement.
 pub const ANNOUNCEMENT_BYTES_MAX: usize = 8_000;
 

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod file;
+mod member;
 mod password;
 mod room_values;
 mod time;
@@ -9,6 +10,7 @@ mod typed_address;
 
 pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
 pub use file::TextFile;
+pub use member::MemberInput;
 pub use password::PasswordInput;
 pub use room_values::RoomValues;
 pub use time::TimeInput;

@@ -41,29 +41,37 @@ impl Operation for Rooms {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let AccountRooms { addresses, subscriptions, .. } =
-            context.send_request(&self.jid, ListAccountRooms::default()).await?;
-        let mut rooms: BTreeSet<String> =
-            addresses.into_iter().chain(subscriptions.keys().cloned()).collect();
-        // A limited caller must not learn of another tenant's rooms.
-        let host = |room: &str| context.host_of(room.split_once('@')?.1);
-        rooms.retain(|room| caller.domain.is_none() || host(room) == caller.domain);
-        let remaining: Vec<String> =
-            rooms.into_iter().filter(|room| Some(room) > self.after.as_ref()).collect();
         let mut entries = Vec::new();
-        // The account also knows the rooms in which it has only a ban, voice or a hat.
-        for batch in remaining.chunks(CONTROL_PAGE_ENTRIES_MAX) {
-            let memberships =
-                try_join_all(batch.iter().map(|room| is_member(context, room, &self.jid))).await?;
-            for (room, has_membership) in batch.iter().zip(memberships) {
-                let subscribed_as = subscriptions.get(room).cloned();
-                if has_membership || subscribed_as.is_some() {
-                    entries.push(AddressEntry { jid: room.clone(), subscribed_as });
+        let mut after = self.after.clone();
+        while entries.len() <= CONTROL_PAGE_ENTRIES_MAX {
+            let AccountRooms { addresses, subscriptions, next } =
+                context.send_request(&self.jid, ListAccountRooms { after: after.clone() }).await?;
+            let mut rooms: BTreeSet<String> =
+                addresses.into_iter().chain(subscriptions.keys().cloned()).collect();
+            // A limited caller must not learn of another tenant's rooms.
+            let host = |room: &str| context.host_of(room.split_once('@')?.1);
+            rooms.retain(|room| {
+                Some(room) > after.as_ref() && (caller.domain.is_none() || host(room) == caller.domain)
+            });
+            let rooms: Vec<String> = rooms.into_iter().collect();
+            // The account also knows the rooms in which it has only a ban, voice or a hat.
+            for batch in rooms.chunks(CONTROL_PAGE_ENTRIES_MAX) {
+                let memberships =
+                    try_join_all(batch.iter().map(|room| is_member(context, room, &self.jid))).await?;
+                for (room, has_membership) in batch.iter().zip(memberships) {
+                    let subscribed_as = subscriptions.get(room).cloned();
+                    if has_membership || subscribed_as.is_some() {
+                        entries.push(AddressEntry { jid: room.clone(), subscribed_as });
+                    }
+                }
+                if entries.len() > CONTROL_PAGE_ENTRIES_MAX {
+                    break;
                 }
             }
-            if entries.len() > CONTROL_PAGE_ENTRIES_MAX {
+            if next.is_none() {
                 break;
             }
+            after = next;
         }
         Ok(CursorPage::paginate(entries.into_iter(), self.after, |entry| &entry.jid))
     }

@@ -36,7 +36,9 @@ pub mod push;
 pub mod push_apps;
 pub mod push_registration;
 pub mod reports;
+pub mod room_declaration;
 pub mod room_defaults;
+pub mod room_members;
 mod room_purge;
 pub mod room_settings;
 pub mod rooms;
@@ -145,6 +147,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<space::Files>(),
     OperationEntry::new::<rooms::List>(),
     OperationEntry::new::<rooms::Show>(),
+    OperationEntry::new::<room_declaration::Set>(),
     OperationEntry::new::<rooms::Create>(),
     OperationEntry::new::<rooms::Destroy>(),
     OperationEntry::new::<rooms::Affiliate>(),

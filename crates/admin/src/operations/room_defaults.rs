@@ -6,7 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::HostRules;
-use stentor_entity_core::room_model::room_defaults;
+use stentor_entity_core::room_model::{RoomConfig, default_config, room_defaults};
 
 use super::room_settings::{SettingAssignment, changes};
 use crate::cli::table;
@@ -130,6 +130,11 @@ impl Operation for Set {
         let host = host(context, caller, self.host.as_ref())?;
         context.require_open(&host)?;
         let given = changes(&self.settings, &self.values);
+        let texts = given.iter().map(|change| (change.name.clone(), change.value.clone())).collect();
+        let config = default_config(RoomConfig::default(), &texts).map_err(ControlError::refused)?;
+        config
+            .check_level(context.hosts().level)
+            .map_err(|error| ControlError::refused(error.to_string()))?;
         let change = |rules: &mut HostRules| {
             let mut changes = if self.reset { BTreeMap::new() } else { rules.room_defaults.clone() };
             changes.extend(given.iter().map(|change| (change.name.clone(), change.value.clone())));

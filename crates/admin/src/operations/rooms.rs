@@ -14,6 +14,7 @@ use stentor_engine::{EntityKey, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
+use super::room_members::{MemberState, settled_members};
 use super::room_settings::{
     SettingAssignment, changes, check_setting_names, check_setting_values, configuration, settings,
 };
@@ -367,14 +368,24 @@ impl Operation for Affiliate {
         Ok(())
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let item = ElementBuilder::new("query", ns::MUC_ADMIN).open("item", ns::MUC_ADMIN);
-        let query = item.attr("jid", self.person.as_str()).attr("affiliation", self.affiliation).build();
-        change(context, self.room, query).await
+        let query = item.attr("jid", self.person.as_str()).attr("affiliation", &self.affiliation).build();
+        let done = change(context, self.room.clone(), query).await?;
+        let is_member =
+            self.person.local().is_some() && !matches!(self.affiliation.as_str(), "outcast" | "none");
+        // A limited caller must not learn which accounts another domain has.
+        if !is_member || !caller.has_rights(AdminRole::Read, Some(self.person.domain())) {
+            return Ok(done);
+        }
+        let members = settled_members(context, &self.room, vec![self.person.to_string()]).await?;
+        Ok(Done { warnings: members.iter().filter_map(MemberState::warning).collect(), ..done })
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the affiliation is changed".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        std::iter::once("the affiliation is changed".to_owned())
+            .chain(done.warnings.iter().cloned())
+            .collect()
     }
 }
 

@@ -6,8 +6,8 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entity_core::protocol::accounts::ListAccountRooms;
 use stentor_entity_core::protocol::is_internal;
+use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaKind, ns};
 
@@ -69,8 +69,10 @@ impl Operation for Send {
             }
             Some(EntityKey::User(_) | EntityKey::Domain(_)) => {}
             Some(EntityKey::Room(room)) => {
-                let rooms = context.send_request(&self.from, ListAccountRooms::default()).await?;
-                if !rooms.subscriptions.contains_key(room.as_str()) {
+                context.send_command(&self.from, EntityCommand::Describe).await?;
+                let sender = EntityKey::User(self.from.0.clone());
+                let results = context.read_with_retry(&sender, RoomSubscription::queries(&room)).await?;
+                if RoomSubscription::from_results(&results).is_none_or(|subscription| subscription.is_over) {
                     return Err(ControlError::refused(format!(
                         "{} does not subscribe to {room}; use `room subscribe` first, or `room post`",
                         self.from

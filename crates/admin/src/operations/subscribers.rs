@@ -4,9 +4,11 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
+use stentor_entity_core::protocol::subscriptions::KEEP_NODES_ATTRIBUTE;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{IqType, ns};
 
+use super::room_members::{UnsubscribedReason, settled_members};
 use super::room_settings::settings;
 use super::rooms::require_room_service;
 use crate::cli::{CliError, CliSession, table};
@@ -101,7 +103,9 @@ impl Operation for Subscribe {
         let nickname = self.nickname.as_deref().or(self.jid.local()).unwrap_or_default();
         let address = self.room.with_resource(nickname.trim());
         let address = address.map_err(|why| ControlError::bad_request(format!("invalid nickname: {why}")))?;
-        let mut request = ElementBuilder::new("subscribe", ns::MUCSUB).attr("nick", address.resource());
+        let mut request = ElementBuilder::new("subscribe", ns::MUCSUB)
+            .attr("nick", address.resource())
+            .attr(KEEP_NODES_ATTRIBUTE, "true");
         // This also fails for a room that does not exist, which the request would create.
         let settings = settings(context, &self.room).await?;
         if let Some(password) = settings.get("roomsecret").and_then(|setting| setting.values.first()) {
@@ -111,11 +115,23 @@ impl Operation for Subscribe {
             request = request.open("event", ns::MUCSUB).attr("node", node).close();
         }
         context.request_as((&self.jid, Some(&self.room)), IqType::Set, &request.build()).await?;
-        Done::OK
+        match settled_members(context, &self.room, vec![self.jid.to_string()]).await?.pop() {
+            Some(member) if member.reason == Some(UnsubscribedReason::Pending) => {
+                Ok(Done { done: true, warnings: member.warning().into_iter().collect() })
+            }
+            Some(member) if !member.subscribed => Err(ControlError::refused(member.warning().unwrap_or_else(|| {
+                format!("{} has refused the subscription: it has blocked the room, or has too many subscriptions", self.jid)
+            }))),
+            _ => Done::OK,
+        }
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the account is subscribed".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        if done.warnings.is_empty() {
+            vec!["the account is subscribed".to_owned()]
+        } else {
+            done.warnings.clone()
+        }
     }
 }
 

@@ -1,0 +1,185 @@
+//! `stentor room set`: one call that makes a room what a backend wants it to be.
+
+use clap::Args;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{EntityKey, FormatLevel};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::{DeclaredPerson, RoomDeclaration, RoomDeclared};
+use stentor_entity_core::room_model::RoomAffiliation;
+use stentor_xmpp::{BareJid, IqType};
+
+use super::room_members::{MemberState, settled_members};
+use super::room_settings::{SettingAssignment, changes, check_setting_names, check_setting_values};
+use super::rooms::require_room_service;
+use super::sending::validate_text;
+use crate::cli::table;
+use crate::inputs::{AccountJid, MemberInput, RoomJid, RoomValues};
+use crate::limits::{AUDIT_ADDRESSES_MAX, CONCURRENT_PROFILE_READS_MAX};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
+
+/// Create or change a room with its settings and members, in one step that can be repeated
+///
+/// Settings and people that are not named stay as they are. A new room is a private chat: hidden, only for members, and
+/// its members get its messages without joining. A member without a nickname gets the name in their profile.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("additionalProperties" = false))]
+pub struct Set {
+    /// The room's address
+    pub room: RoomJid,
+    /// A setting, such as roomname=Order 17. `stentor room show` lists the names
+    #[arg(value_name = "NAME=VALUE")]
+    #[serde(default)]
+    pub settings: Vec<SettingAssignment>,
+    /// An owner, as ADDRESS or ADDRESS=NICKNAME
+    #[arg(long = "owner", value_name = "PERSON")]
+    #[serde(default)]
+    pub owners: Vec<MemberInput>,
+    /// An admin, as ADDRESS or ADDRESS=NICKNAME
+    #[arg(long = "admin", value_name = "PERSON")]
+    #[serde(default)]
+    pub admins: Vec<MemberInput>,
+    /// A member, as ADDRESS or ADDRESS=NICKNAME
+    #[arg(long = "member", value_name = "PERSON")]
+    #[serde(default)]
+    pub members: Vec<MemberInput>,
+    /// A person who loses their affiliation
+    #[arg(long, value_name = "JID")]
+    #[serde(default)]
+    pub remove: Vec<AccountJid>,
+    /// Remove all owners, admins and members who are not named
+    #[arg(long)]
+    #[serde(default)]
+    pub remove_others: bool,
+    /// A text for the people whose affiliation changes [default: they get no notice]
+    #[arg(long, value_name = "TEXT")]
+    pub notice: Option<String>,
+    /// The settings as typed JSON values.
+    #[arg(skip)]
+    #[serde(flatten)]
+    #[schemars(description = "")]
+    pub values: RoomValues,
+}
+
+/// A room after `room set`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeclaredRoom {
+    /// True if the room did not exist before.
+    pub created: bool,
+    /// The named owners, admins and members, in this order.
+    pub members: Vec<MemberState>,
+}
+
+impl Set {
+    fn ranked(&self) -> impl Iterator<Item = (&MemberInput, RoomAffiliation)> {
+        let ranks = [
+            (&self.owners, RoomAffiliation::Owner),
+            (&self.admins, RoomAffiliation::Admin),
+            (&self.members, RoomAffiliation::Member),
+        ];
+        ranks.into_iter().flat_map(|(people, rank)| people.iter().map(move |person| (person, rank)))
+    }
+}
+
+impl Operation for Set {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.set", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST)
+            .large_input();
+    type Output = DeclaredRoom;
+
+    /// A value may be the room's password, so the log has only the names of settings.
+    fn target(&self) -> OperationTarget {
+        let mut parts: Vec<String> =
+            changes(&self.settings, &self.values).into_iter().map(|change| change.name).collect();
+        let ranked = self.ranked().map(|(person, rank)| format!("{} {}", rank.name(), person.jid));
+        let mut people = ranked.chain(self.remove.iter().map(|jid| format!("none {jid}")));
+        parts.extend(people.by_ref().take(AUDIT_ADDRESSES_MAX));
+        let further = people.count();
+        parts.extend((further > 0).then(|| format!("and {further} more")));
+        parts.extend(self.remove_others.then(|| "remove others".to_owned()));
+        OperationTarget::room(&self.room).detail(parts.join(", "))
+    }
+
+    fn validate(&self) -> OperationResult<()> {
+        self.notice.as_deref().map_or(Ok(()), validate_text)?;
+        check_setting_names(&self.settings)?;
+        check_setting_values(changes(&self.settings, &self.values))
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeclaredRoom> {
+        require_room_service(context, &self.room)?;
+        context.require_open(self.room.domain())?;
+        let ranked: Vec<_> = self.ranked().map(|(person, rank)| (person.clone(), rank)).collect();
+        let named: Vec<String> = ranked.iter().map(|(person, _)| person.jid.to_string()).collect();
+        let declared = ranked.into_iter().map(|(person, rank)| declare(context, caller, person, rank));
+        let mut people: Vec<DeclaredPerson> =
+            stream::iter(declared).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await?;
+        people.extend(self.remove.iter().map(|jid| DeclaredPerson {
+            jid: jid.to_string(),
+            affiliation: RoomAffiliation::None,
+            nick: None,
+            default_nick: None,
+        }));
+        let settings = changes(&self.settings, &self.values).into_iter();
+        let declaration = RoomDeclaration {
+            settings: settings.map(|setting| (setting.name, setting.value)).collect(),
+            people,
+            removes_others: self.remove_others,
+            notice: self.notice,
+        };
+        let room = EntityKey::Room(self.room.0.clone());
+        let response = context.send_iq(room, IqType::Set, &declaration.to_element()).await?;
+        let declared = response.and_then(|response| RoomDeclared::from_element(response.root()));
+        let declared =
+            declared.ok_or_else(|| ControlError::unexpected("the room did not confirm its settings"))?;
+        Ok(DeclaredRoom {
+            created: declared.is_created,
+            members: settled_members(context, &self.room, named).await?,
+        })
+    }
+
+    fn format_output(&self, room: &DeclaredRoom) -> Vec<String> {
+        let mut lines = vec![if room.created { "the room is created" } else { "the room is set" }.to_owned()];
+        let row = |member: &MemberState| {
+            let subscribed = if member.subscribed { "yes" } else { "no" };
+            vec![
+                member.jid.clone(),
+                member.affiliation.clone(),
+                member.nickname.clone(),
+                subscribed.to_owned(),
+            ]
+        };
+        if !room.members.is_empty() {
+            let rows: Vec<_> = room.members.iter().map(row).collect();
+            lines.extend(table(&["PERSON", "AFFILIATION", "NICKNAME", "SUBSCRIBED"], &rows));
+        }
+        lines.extend(room.members.iter().filter_map(MemberState::warning));
+        lines
+    }
+}
+
+/// A person for the room, with the name in their profile if they have no nickname. A limited caller must learn nothing
+/// about the accounts of another domain.
+async fn declare(
+    context: &AdminContext,
+    caller: &Caller,
+    person: MemberInput,
+    affiliation: RoomAffiliation,
+) -> OperationResult<DeclaredPerson> {
+    let jid: BareJid = person.jid.0;
+    let is_local = context.hosts().get(jid.domain()).is_some();
+    if is_local && !caller.has_rights(AdminRole::Read, Some(jid.domain())) {
+        return Err(ControlError::forbidden(format!(
+            "{jid} belongs to another domain than yours; use `room affiliate` for this person"
+        )));
+    }
+    let profile =
+        if is_local && person.nickname.is_none() { context.profile_summary(&jid).await? } else { None };
+    let default_nick = profile.and_then(|profile| profile.nickname.or(profile.full_name));
+    Ok(DeclaredPerson { jid: jid.to_string(), affiliation, nick: person.nickname, default_nick })
+}

@@ -1,0 +1,129 @@
+//! Reports what has become of the people whom an operation has added to a room.
+
+use std::time::Instant;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{EntityKey, FormatLevel};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::declarations::{
+    DescribeMembers, MemberDescription, MemberDescriptions, SubscriptionObstacle, SubscriptionState,
+};
+use stentor_xmpp::{BareJid, IqType};
+
+use crate::limits::{SUBSCRIPTION_POLL_INTERVAL_MAX, SUBSCRIPTION_POLL_INTERVAL_MIN, SUBSCRIPTION_WAIT};
+use crate::{AdminContext, ControlError, OperationResult};
+
+/// A person's state in a room.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberState {
+    /// The person's address.
+    pub jid: String,
+    /// The person's affiliation.
+    pub affiliation: String,
+    /// The person's nickname in the room.
+    pub nickname: String,
+    /// True if the account gets the room's messages without joining it.
+    pub subscribed: bool,
+    /// Why a member of a room with `subscribemembers` is not subscribed. Otherwise `null`.
+    pub reason: Option<UnsubscribedReason>,
+}
+
+/// Why a member is not subscribed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum UnsubscribedReason {
+    /// The account does not exist yet. It is subscribed when it is created, and gets the messages from now on.
+    NoAccount,
+    /// The account or a script has not responded yet. The server goes on trying.
+    Pending,
+    /// The `room_enter` hook refuses the account. It is asked again when the scripts or the account's claims change.
+    Refused,
+    /// The account is banned from the server. It is subscribed when the ban is lifted.
+    Banned,
+    /// The room or the account has too many subscriptions. Repeat the call when there is space.
+    Full,
+    /// The person has unsubscribed, or has blocked the room or the inviter.
+    OptedOut,
+    /// The person belongs to another tenant or server, and has to join or subscribe.
+    Foreign,
+}
+
+impl UnsubscribedReason {
+    fn from_state(state: SubscriptionState) -> Option<Self> {
+        use SubscriptionObstacle::{Banned, Excluded, Full, NoAccount, Outage, Refused, Undecided};
+        Some(match state {
+            SubscriptionState::Subscribed | SubscriptionState::None => return None,
+            SubscriptionState::Unconfirmed | SubscriptionState::Waiting(Undecided | Outage) => Self::Pending,
+            SubscriptionState::Waiting(NoAccount) => Self::NoAccount,
+            SubscriptionState::Waiting(Refused) => Self::Refused,
+            SubscriptionState::Waiting(Banned | Excluded) => Self::Banned,
+            SubscriptionState::Waiting(Full) => Self::Full,
+            SubscriptionState::Unsubscribed => Self::OptedOut,
+            SubscriptionState::Foreign => Self::Foreign,
+        })
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::NoAccount => "the account does not exist yet, and is subscribed when it is created",
+            Self::Pending => "the account or a script has not responded yet, and the server goes on trying",
+            Self::Refused => "a script refuses the account",
+            Self::Banned => "the account is banned",
+            Self::Full => "the room or the account has too many subscriptions",
+            Self::OptedOut => "the person has unsubscribed, or has blocked the room",
+            Self::Foreign => "the person belongs to another tenant or server",
+        }
+    }
+}
+
+impl MemberState {
+    /// The sentence for a member who should be subscribed, and is not.
+    pub(super) fn warning(&self) -> Option<String> {
+        Some(format!("{} is not subscribed: {}", self.jid, self.reason?.description()))
+    }
+}
+
+impl From<MemberDescription> for MemberState {
+    fn from(member: MemberDescription) -> Self {
+        Self {
+            jid: member.jid,
+            affiliation: member.affiliation.name().to_owned(),
+            nickname: member.nick,
+            subscribed: member.subscription == SubscriptionState::Subscribed,
+            reason: UnsubscribedReason::from_state(member.subscription),
+        }
+    }
+}
+
+/// The states of these people, once their accounts and the scripts have responded, or after [`SUBSCRIPTION_WAIT`]. Empty
+/// below format level 5, since the room may be served by the previous release.
+pub(super) async fn settled_members(
+    context: &AdminContext,
+    room: &BareJid,
+    people: Vec<String>,
+) -> OperationResult<Vec<MemberState>> {
+    if context.hosts().level < FormatLevel::NEWEST || people.is_empty() {
+        return Ok(Vec::new());
+    }
+    let request = DescribeMembers { people }.to_element();
+    let is_open = |member: &MemberDescription| {
+        matches!(
+            member.subscription,
+            SubscriptionState::Unconfirmed | SubscriptionState::Waiting(SubscriptionObstacle::Undecided)
+        )
+    };
+    let start = Instant::now();
+    let mut pause = SUBSCRIPTION_POLL_INTERVAL_MIN;
+    loop {
+        let response = context.send_iq(EntityKey::Room(room.clone()), IqType::Get, &request).await?;
+        let described = response.and_then(|response| MemberDescriptions::from_element(response.root()));
+        let members =
+            described.ok_or_else(|| ControlError::unexpected("the room did not describe its members"))?.all;
+        if !members.iter().any(is_open) || start.elapsed() >= SUBSCRIPTION_WAIT {
+            return Ok(members.into_iter().map(MemberState::from).collect());
+        }
+        tokio::time::sleep(pause).await;
+        pause = (2 * pause).min(SUBSCRIPTION_POLL_INTERVAL_MAX);
+    }
+}
