@@ -77,6 +77,8 @@ pub(crate) enum Setting {
     Password,
     NonAnonymous,
     SubscribesMembers,
+    HidesHistory,
+    ReadOnly,
 }
 
 /// An address that an account blocks.

@@ -257,6 +257,9 @@ impl OutputCheck<'_> {
                         && (is_own_room || absent.iter().copied().all(is_of))
                         && absent.iter().all(|person| secret.absent.contains(person))
                 }
+                ("room.message.missed", Some(account), _) => {
+                    is_in_room && is_of(account) && secret.missed.contains(&account)
+                }
                 ("item.published" | "pep.published", _, Place::Node(node)) => {
                     is_of(node.owner) && secret.is_sent
                 }

@@ -296,8 +296,11 @@ impl Generator {
     }
 
     fn setting(&mut self) -> Setting {
-        use Setting::{MembersOnly, Moderated, NonAnonymous, Password, Public, SubscribesMembers};
-        self.pick(&[Public, MembersOnly, Moderated, Password, NonAnonymous, SubscribesMembers])
+        use Setting::{
+            HidesHistory, MembersOnly, Moderated, NonAnonymous, Password, Public, ReadOnly, SubscribesMembers,
+        };
+        let rare = self.pick(&[Public, Moderated, Password, NonAnonymous, ReadOnly]);
+        self.pick(&[MembersOnly, SubscribesMembers, HidesHistory, rare, rare, rare])
     }
 
     fn address(&mut self) -> Address {

@@ -2,6 +2,7 @@
 //!
 //! - `permissions.rs` says which actions are possible, and which the server has to accept or refuse.
 //! - `accounts.rs`, `rooms.rs` and `nodes.rs` have the state, and who may read or reach what.
+//! - `members.rs` says whom a room subscribes, and `history.rs` which of its messages it hides.
 //! - `messages.rs` and `room_messages.rs` say where each message goes, and `chats.rs` what is unread.
 //! - `directed.rs` says who reaches a device with presence or a request.
 //! - `reading.rs` says what the response to a query contains.
@@ -9,6 +10,8 @@
 mod accounts;
 mod chats;
 mod directed;
+mod history;
+mod members;
 mod messages;
 mod nodes;
 mod permissions;
@@ -27,6 +30,7 @@ use accounts::Account;
 use nodes::NodeState;
 use rooms::RoomState;
 use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::FormatLevel;
 
 /// Where a token was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +60,8 @@ pub(crate) struct Secret {
     pub notified: BTreeSet<Person>,
     /// The people whom a webhook may name as having missed it.
     pub absent: BTreeSet<Person>,
+    /// The people of whom a webhook may say that no client of theirs has got it.
+    pub missed: BTreeSet<Person>,
     /// False if the server must have refused it.
     pub is_sent: bool,
     pub is_retracted: bool,
@@ -94,6 +100,7 @@ pub(crate) struct Expectation {
 
 #[derive(Clone)]
 pub(crate) struct Model {
+    level: FormatLevel,
     accounts: BTreeMap<Person, Account>,
     rooms: BTreeMap<Room, RoomState>,
     /// The rooms that were destroyed.
@@ -110,8 +117,9 @@ pub(crate) struct Model {
 impl Model {
     /// All accounts exist, with the desk client online, and the phone offline and registered for push. The group has
     /// its room and no members.
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(level: FormatLevel) -> Self {
         Self {
+            level,
             accounts: Person::ALL.into_iter().map(|person| (person, Account::in_use(person))).collect(),
             rooms: [(Room::Sales, RoomState::of_group())].into(),
             destroyed: BTreeSet::new(),
@@ -132,6 +140,10 @@ impl Model {
         &self.rules
     }
 
+    fn is_newest_level(&self) -> bool {
+        self.level == FormatLevel::NEWEST
+    }
+
     fn has_rule(&self, rule: Rule) -> bool {
         self.rules.contains(&rule)
     }
@@ -146,6 +158,7 @@ impl Model {
             self.apply_change(action);
         }
         self.enforce_room_rules();
+        self.subscribe_waiting();
         self.enforce_node_rules();
         self.grant_last_items();
         self.expect_stored_messages();
@@ -192,12 +205,8 @@ impl Model {
             Action::Subscribe { by, room, .. } => self.subscribe_self(room, by.person),
             Action::SubscribeByApi { account, room } => self.subscribe_self(room, account),
             Action::SubscribeOther { by, room, person } => self.subscribe_other(by.person, room, person),
-            Action::Unsubscribe { by, room } => {
-                self.participant_mut(room, by.person).subscription = Verdict::No
-            }
-            Action::UnsubscribeByApi { account, room } => {
-                self.participant_mut(room, account).subscription = Verdict::No
-            }
+            Action::Unsubscribe { by, room } => self.opt_out(room, by.person),
+            Action::UnsubscribeByApi { account, room } => self.opt_out(room, account),
             Action::Kick { room, person, .. } => self.kick(room, person),
             Action::Mute { room, person, is_on, .. } => self.mute(room, person, is_on),
             Action::Retract { room, .. } => self.retract(room, None),
@@ -223,6 +232,7 @@ impl Model {
             withheld: BTreeSet::new(),
             notified: BTreeSet::new(),
             absent: BTreeSet::new(),
+            missed: BTreeSet::new(),
             is_sent,
             is_retracted: false,
             is_anonymous: false,

@@ -146,9 +146,13 @@ impl Model {
     /// A person has one nickname in a room, so only a single occupant who is no subscriber changes it.
     fn is_possible_in_room(&self, action: Action) -> bool {
         match action {
-            Action::Configure { room, setting, is_on, .. } => self.room(room).has(setting) != is_on,
+            Action::Configure { room, setting, is_on, .. } => {
+                let is_new = matches!(setting, Setting::HidesHistory | Setting::ReadOnly);
+                self.room(room).has(setting) != is_on && (self.is_newest_level() || !is_new)
+            }
             Action::Affiliate { room, person, affiliation, .. } => {
-                self.account(person).exists && self.participant(room, person).affiliation != affiliation
+                (self.account(person).exists || self.is_newest_level() && !self.is_closed(person.domain()))
+                    && self.participant(room, person).affiliation != affiliation
             }
             Action::BanDomain { room, domain, is_on, .. } => {
                 domain != room.host() && self.room(room).banned_domains.contains(&domain) != is_on
@@ -346,7 +350,11 @@ impl Model {
     }
 
     fn may_be_heard(&self, person: Person, room: Room) -> Verdict {
-        self.has_voice(room, person) & !self.has_rule(Rule::ScriptRefusesRoomMessages(person))
+        self.has_voice(room, person) & !self.is_silenced(person, room)
+    }
+
+    fn is_silenced(&self, person: Person, room: Room) -> bool {
+        self.has_rule(Rule::ScriptRefusesRoomMessages(person)) || self.room(room).has(Setting::ReadOnly)
     }
 
     fn may_write_privately(&self, by: Device, room: Room, to: Person) -> Verdict {
@@ -355,7 +363,7 @@ impl Model {
         self.may_send_to_room(by, room)
             & self.takes_part(room, to)
             & (self.private_message_arrives(by, room, to) | Verdict::Maybe)
-            & !(is_blocked || self.has_rule(Rule::ScriptRefusesRoomMessages(by.person)))
+            & !(is_blocked || self.is_silenced(by.person, room))
     }
 
     pub(super) fn may_invite(&self, by: Device, room: Room, person: Person) -> Verdict {

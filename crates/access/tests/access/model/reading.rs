@@ -14,7 +14,11 @@ impl Model {
             Action::ReadChat { account, with } => self.tokens_of_chat(account, with),
             Action::ExportAccount(person) => self.tokens_of_export(person),
             Action::ReadRoomArchive { by, room, is_search } => {
-                self.tokens_of_room(room, is_search || self.blocks_anybody_in(by.person, room))
+                let tokens = self.tokens_of_room(room, is_search || self.blocks_anybody_in(by.person, room));
+                tokens
+                    .into_iter()
+                    .map(|(token, verdict)| (token, verdict & self.shows(room, by.person, token)))
+                    .collect()
             }
             Action::ExportRoom(room) => {
                 let mut tokens = self.tokens_of_room(room, false);

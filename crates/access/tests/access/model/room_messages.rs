@@ -50,9 +50,14 @@ impl Model {
         let participant = self.participant(room, person);
         let takes_part = self.takes_part(room, person).is_possible();
         let counts = message.is_text && by.is_none_or(|device| device.person != person);
-        if counts && (takes_part || participant.affiliation >= Affiliation::Member && !participant.is_invited)
-        {
+        // The previous level does not ask the scripts.
+        let is_reader =
+            participant.is_accepted_member() && (self.is_admitted(room, person) || !self.is_newest_level());
+        if counts && (takes_part || is_reader) {
             self.current_secret().absent.insert(person);
+        }
+        if counts && is_reader && participant.owed.is_owed.is_possible() {
+            self.current_secret().missed.insert(person);
         }
         if !takes_part {
             return;
@@ -64,6 +69,9 @@ impl Model {
         self.current_secret().readers.insert(person);
         if counts {
             self.notify(person);
+            if !participant.subscription.is_certain() || self.online_devices(person).is_empty() {
+                self.current_secret().missed.insert(person);
+            }
         }
 
         let chat = self.chat_mut(person, ChatWith::Room(room));

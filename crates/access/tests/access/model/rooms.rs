@@ -1,6 +1,8 @@
 //! Rooms: who is admitted, who takes part, and with which rights.
 
 use super::chats::ChatWith;
+use super::history::HistoryStarts;
+use super::members::OwedSubscription;
 use super::{Destination, Model, Place, Verdict, toggle};
 use crate::actions::{Actor, Address, Affiliation, Rule, Setting};
 use crate::cast::{Device, Domain, Person, Room, Token};
@@ -16,6 +18,8 @@ pub(super) struct Participant {
     /// True for a member by invitation who has not joined or subscribed yet.
     pub is_invited: bool,
     pub subscription: Verdict,
+    pub owed: OwedSubscription,
+    pub history: HistoryStarts,
     was_subscribed: bool,
     is_muted: Verdict,
     /// Whether the person has voice without being a member.
@@ -29,13 +33,15 @@ impl Participant {
         affiliation: Affiliation::None,
         is_invited: false,
         subscription: Verdict::No,
+        owed: OwedSubscription::NONE,
+        history: HistoryStarts::NONE,
         was_subscribed: false,
         is_muted: Verdict::No,
         has_voice: Verdict::No,
         is_renamed: false,
     };
 
-    fn is_accepted_member(self) -> bool {
+    pub(super) fn is_accepted_member(self) -> bool {
         self.affiliation >= Affiliation::Member && !self.is_invited
     }
 }
@@ -277,6 +283,7 @@ impl Model {
         to: Affiliation,
     ) {
         self.leave_voice_open(room, person);
+        self.begin_membership(room, person);
         let subscribes_members = self.room(room).has(Setting::SubscribesMembers);
         let participant = self.participant_mut(room, person);
         let was_member = participant.is_accepted_member();
@@ -284,7 +291,7 @@ impl Model {
         participant.is_invited = false;
         let is_member = participant.is_accepted_member();
         if was_member && !is_member && subscribes_members {
-            participant.subscription = Verdict::No;
+            self.opt_out(room, person);
         } else if is_member && !was_member {
             self.subscribe_member(by, room, person);
         }
@@ -292,19 +299,10 @@ impl Model {
 
     pub(super) fn add_invited_member(&mut self, room: Room, person: Person) {
         self.leave_voice_open(room, person);
+        self.begin_membership(room, person);
         let participant = self.participant_mut(room, person);
         participant.affiliation = Affiliation::Member;
         participant.is_invited = true;
-    }
-
-    /// Subscribes a member if the room does that, because of an action of `by`.
-    fn subscribe_member(&mut self, by: Option<Person>, room: Room, person: Person) {
-        if !self.room(room).has(Setting::SubscribesMembers) || person.domain() != room.host() {
-            return;
-        }
-        let verdict = self.may_subscribe_other(by, room, person);
-        let current = self.participant(room, person).subscription;
-        self.subscribe(room, person, verdict | current);
     }
 
     /// Whether a subscription that somebody makes for a person takes effect.
@@ -335,6 +333,7 @@ impl Model {
 
     pub(super) fn subscribe(&mut self, room: Room, person: Person, verdict: Verdict) {
         let before = self.participant(room, person);
+        self.participant_mut(room, person).history.as_subscriber = self.hidden_until(room, person);
         self.participant_mut(room, person).subscription = verdict;
         if !verdict.is_possible() || before.subscription.is_certain() {
             return;
@@ -348,13 +347,21 @@ impl Model {
 
     /// Lets a person who may read the archive get its messages in any way.
     pub(super) fn grant_log(&mut self, room: Room, person: Person) {
-        for message in &self.rooms.get(&room).unwrap().log {
-            self.secrets.get_mut(&message.token).unwrap().readers.insert(person);
+        let state = self.room(room);
+        let mut tokens: Vec<Token> = state.log.iter().map(|message| message.token).collect();
+        tokens.retain(|token| {
+            self.shows(room, person, *token).is_possible() || Some(*token) == state.subject()
+        });
+        for token in tokens {
+            self.secrets.get_mut(&token).unwrap().readers.insert(person);
         }
     }
 
     pub(super) fn join(&mut self, device: Device, room: Room) {
         let person = device.person;
+        if !self.has_occupant(room, person) {
+            self.participant_mut(room, person).history.as_occupant = self.token;
+        }
         self.room_mut(room).occupants.insert(device);
         self.accept_invitation(room, person);
         self.grant_log(room, person);
@@ -362,7 +369,9 @@ impl Model {
             return;
         }
         let state = self.room(room);
-        let history = state.log.iter().rev().take(HISTORY_MIN).filter(|message| message.is_text);
+        let history = state.log.iter().rev().take(HISTORY_MIN);
+        let history =
+            history.filter(|message| message.is_text && self.shows(room, person, message.token).is_certain());
         let tokens: Vec<Token> = history.map(|message| message.token).chain(state.subject()).collect();
         self.expected.deliveries.extend(tokens.into_iter().map(|token| (token, Destination::Stream(device))));
     }
@@ -386,7 +395,7 @@ impl Model {
 
     pub(super) fn kick(&mut self, room: Room, person: Person) {
         self.remove_occupant(room, person);
-        self.participant_mut(room, person).subscription = Verdict::No;
+        self.opt_out(room, person);
     }
 
     pub(super) fn mute(&mut self, room: Room, person: Person, is_on: bool) {
@@ -426,6 +435,7 @@ impl Model {
                     self.remove_occupant(room, person);
                 }
                 if !self.is_admitted(room, person) {
+                    self.interrupt(room, person);
                     // A closed room decides that when it opens again.
                     let stays = Verdict::Maybe & self.is_closed(room.host());
                     let participant = self.participant_mut(room, person);
