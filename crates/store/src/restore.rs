@@ -140,7 +140,7 @@ fn import_draft(
 ) -> Result<RestoreSummary, RestoreError> {
     let mut backend = open_backend(&StoreConfig { directory: draft.to_owned(), ..config.clone() })?;
     backend.reader().format().set_level(level)?;
-    let summary = restore_lanes::write(&mut *backend, |batches| read_rows(&mut reader, batches))?;
+    let summary = restore_lanes::write(&mut *backend, |batches| copy_rows(&mut reader, batches))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
@@ -199,7 +199,7 @@ impl<R: BufRead> PreparedRestore<R> {
         let Self { mut reader, level } = self;
         backend.reader().format().set_level(level)?;
         before_rows()?;
-        restore_lanes::write(backend, |batches| read_rows(&mut reader, batches))
+        restore_lanes::write(backend, |batches| copy_rows(&mut reader, batches))
     }
 }
 
@@ -218,10 +218,31 @@ fn check_empty(store: &dyn StoreReader) -> Result<(), RestoreError> {
     if is_empty { Ok(()) } else { Err(RestoreError::HasRows) }
 }
 
+/// Reads an export as a restore does, and stores nothing.
+///
+/// # Errors
+/// The export is invalid, incomplete or damaged.
+pub fn verify(from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
+    let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
+    reader.level()?;
+    read_rows(&mut reader, |_| Ok(()))
+}
+
+/// Adds the rows of the export to the batches.
+fn copy_rows(
+    reader: &mut ExportLineReader<impl BufRead>,
+    batches: &mut RestoreBatcher,
+) -> Result<RestoreSummary, RestoreError> {
+    read_rows(reader, |mut row| {
+        compression::compress_row(&mut row);
+        batches.push(row)
+    })
+}
+
 /// Reads the lines after the first one.
 fn read_rows(
     reader: &mut ExportLineReader<impl BufRead>,
-    batches: &mut RestoreBatcher,
+    mut on_row: impl FnMut(OwnedRow) -> Result<(), StoreError>,
 ) -> Result<RestoreSummary, RestoreError> {
     let mut secret = None;
     let mut rows = 0;
@@ -240,9 +261,7 @@ fn read_rows(
             secret = Some(StoreSecret::decode(&given.base64).ok_or_else(invalid)?);
             continue;
         }
-        let mut row = OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?;
-        compression::compress_row(&mut row);
-        batches.push(row)?;
+        on_row(OwnedRow::try_from(line).map_err(|reason| reader.line_error(reason.to_owned()))?)?;
         rows += 1;
     }
     if reader.next_line()?.is_some() {
