@@ -9,8 +9,13 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 
 /// Returns an error if this user can neither write to the data folder nor create it.
 pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
+    check_writable("data", &config.data)
+}
+
+/// Returns an error for this setting if this user can neither write to its folder nor create it.
+pub(super) fn check_writable(setting: &str, folder: &Path) -> Option<ConfigDiagnostic> {
     // If the folder does not exist, missing folders above it are created too.
-    let existing = config.data.ancestors().find(|path| path.as_os_str().is_empty() || path.exists())?;
+    let existing = folder.ancestors().find(|path| path.as_os_str().is_empty() || path.exists())?;
     let existing = if existing.as_os_str().is_empty() { Path::new(".") } else { existing };
     let why = match access(existing, Access::WRITE_OK | Access::EXEC_OK) {
         Err(error) => error.to_string(),
@@ -20,7 +25,7 @@ pub(super) fn check(config: &Config) -> Option<ConfigDiagnostic> {
     Some(ConfigDiagnostic {
         severity: DiagnosticSeverity::Error,
         location: SourceLocation::Whole,
-        setting: "data".to_owned(),
+        setting: setting.to_owned(),
         message: format!("{} cannot be written to: {why}", existing.display()),
         allowed: "a directory that is writable by the server's user".to_owned(),
     })

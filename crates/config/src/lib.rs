@@ -8,6 +8,7 @@ mod access_key;
 mod acme;
 mod admin;
 mod auth;
+mod backups;
 mod block_list;
 mod by_domain;
 mod bytestreams;
@@ -63,6 +64,7 @@ use std::path::{Path, PathBuf};
 pub use acme::AcmeConfig;
 pub use admin::AdminConfig;
 pub use auth::{AuthConfig, MechanismSetting};
+pub use backups::BackupsConfig;
 pub use block_list::BlockListConfig;
 pub use bytestreams::BytestreamsConfig;
 pub use calls::{CallServerConfig, CallsConfig};
@@ -121,6 +123,8 @@ pub struct Config {
     pub auth: AuthConfig,
     /// The store for accounts and messages.
     pub store: StoreConfig,
+    /// The backups that the server makes by itself.
+    pub backups: BackupsConfig,
     /// This server as a member of a cluster. `None` for a single server.
     pub cluster: Option<ClusterConfig>,
     /// The threads that serve clients.
@@ -172,6 +176,7 @@ impl Default for Config {
             acme: AcmeConfig::default(),
             auth: AuthConfig::default(),
             store: StoreConfig::default(),
+            backups: BackupsConfig::default(),
             cluster: None,
             runtime: RuntimeConfig::default(),
             limits: LimitsConfig::default(),
@@ -204,6 +209,7 @@ impl ConfigSection for Config {
         live("acme", &FieldBinding(|config: &mut Self| &mut config.acme, SectionRule)),
         live("auth", &FieldBinding(|config: &mut Self| &mut config.auth, SectionRule)),
         live("store", &FieldBinding(|config: &mut Self| &mut config.store, SectionRule)),
+        live("backups", &FieldBinding(|config: &mut Self| &mut config.backups, SectionRule)),
         live("cluster", &FieldBinding(|config: &mut Self| &mut config.cluster, cluster::ClusterSectionRule)),
         live("runtime", &FieldBinding(|config: &mut Self| &mut config.runtime, SectionRule)),
         live("limits", &FieldBinding(|config: &mut Self| &mut config.limits, SectionRule)),
@@ -314,6 +320,7 @@ impl Config {
     fn resolve(&mut self, base: &Path) {
         self.data = base.join(&self.data);
         self.store.path = self.data.join(&self.store.path);
+        self.backups.folder = self.backups.folder.as_ref().map(|folder| self.data.join(folder));
         self.control.socket = self.data.join(&self.control.socket);
         for path in [&mut self.web.chat, &mut self.web.uploads] {
             *path = self.data.join(&path);

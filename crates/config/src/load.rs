@@ -8,7 +8,7 @@ use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
 use super::setting::ConfigReader;
 use super::tree::ConfigTable;
 use super::{
-    Config, acme, certificate, cluster, components, data, encoding, listen, listeners, login,
+    Config, acme, backups, certificate, cluster, components, data, encoding, listen, listeners, login,
     misnamed_variables, push_app, s3, script, secrets, store, tree, webhook,
 };
 
@@ -88,6 +88,7 @@ impl Config {
             diagnostic.severity = DiagnosticSeverity::Error;
         }
         diagnostics.extend(data::check(&config));
+        diagnostics.extend(backups::check_folder(&config));
         diagnostics.extend(s3::probe_bucket(&config.s3));
         finish(path, config, diagnostics)
     }
@@ -160,6 +161,7 @@ fn read(
         webhook::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);
         s3::check(&config, &root, &mut reader);
+        backups::check(&config, &root, &mut reader);
         acme::check(&config, &root, &mut reader);
         cluster::check(&config, &root, &mut reader);
     }

@@ -25,6 +25,7 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.web.public_url.clone_from(&config.web.public_url);
     expected.admin.public_url.clone_from(&config.admin.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
+    expected.backups.folder.clone_from(&config.backups.folder);
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
     expected.tls.secret_file.clone_from(&config.tls.secret_file);
     expected.acme.directory.clone_from(&config.acme.directory);
