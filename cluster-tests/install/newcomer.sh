@@ -135,6 +135,16 @@ chat catch-up
 follow operate.md "Restore a backup"
 chat catch-up
 
+step "The confined service has made a backup by itself, and an empty server is restored from a later one"
+stentor --json backups list | grep '"is_scheduled": *true'
+chat to-absent
+follow operate.md "Scheduled backups"
+backup=$(stentor backups list | awk 'NR == 2 { print $NF }')
+systemctl stop stentor
+rm -r /var/lib/stentor/{store,secret,uploads}
+bash -ex -c "$(fenced console operate.md "Restore a scheduled backup" | sed "s|^\$ ||; s|/var/backups/stentor/.*|$backup|")"
+chat catch-up
+
 step "cluster.md: the certificates of members"
 mkdir members && cd members
 bash -ex -c "$(fenced sh cluster.md | grep 'stentor cluster init')"

@@ -324,6 +324,20 @@ tests:
             exp_annotations: { summary: "a has refused files, because there is no space." }
       - { alertname: StentorUploadsRefused, eval_time: 15m, exp_alerts: [] }
 
+  - name: a backup is overdue until one succeeds
+    interval: 1m
+    input_series:
+      - { series: 'stentor_backup_overdue{job="stentor", instance="a"}', values: 0 1x14 0x5 }
+      - { series: 'stentor_backup_overdue{job="stentor", instance="b"}', values: 0x20 }
+    alert_rule_test:
+      - { alertname: StentorBackupOverdue, eval_time: 10m, exp_alerts: [] }
+      - alertname: StentorBackupOverdue
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: stentor, instance: a }
+            exp_annotations: { summary: "The backup of a is overdue." }
+      - { alertname: StentorBackupOverdue, eval_time: 17m, exp_alerts: [] }
+
   - name: parts report their own health
     interval: 1m
     input_series:

@@ -38,6 +38,11 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations: { summary: "Domains of {{ $labels.job }} get no new certificate: {{ $value }}." }
+      - alert: StentorBackupOverdue
+        expr: stentor_backup_overdue == 1
+        for: 10m
+        labels: { severity: critical }
+        annotations: { summary: "The backup of {{ $labels.instance }} is overdue." }
 
   # Each part of the server reports its own health. These rules pass the reports on, whatever their subject.
   - name: stentor-health

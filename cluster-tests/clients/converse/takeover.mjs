@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { setTimeout } from "node:timers/promises";
 import { tell } from "../common.mjs";
 import { close, consoles } from "./browser.mjs";
-import { enter, fits, isClean, shows } from "./console-pages.mjs";
+import { enter, fits, isClean, press, shows } from "./console-pages.mjs";
 
 const [link, victim, command, ...words] = process.argv.slice(2);
 
@@ -27,16 +27,24 @@ async function story(step) {
   step("three members share the slots, and the charts show their traffic");
 
   execFileSync(command, words);
-  await shows(page, `[data-member=${victim}]`, "Gone");
+  await shows(page, `[data-member=${victim}]`, "Crashed");
   await served(page, 2);
-  await shows(page, ".concerns", `${victim} has left`);
+  await shows(page, ".concerns", `${victim} has crashed`);
+  await shows(page, "[data-live] table", "A cluster member has crashed");
   assert.ok(await page.evaluate(() => globalThis.isSamePage));
   await setTimeout(1000 * (process.env.SECONDS_AFTER ?? 0));
   await fits(page, "takeover");
   await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: "dark" }]);
   await fits(page, "takeover-dark");
-  isClean(page, link);
   step(`without a reload, the page shows that the others have the slots of ${victim}`);
+
+  await press(page, "Dismiss");
+  await fits(page, "dismiss");
+  await press(page, "Dismiss");
+  await shows(page, "main", `The cluster member ${victim} is dismissed`);
+  assert.equal(await page.$(`[data-member=${victim}]`), null);
+  isClean(page, link);
+  step(`${victim} is dismissed`);
 }
 
 const code = await tell(story, consoles);

@@ -60,6 +60,8 @@ pub struct AdminContext {
     pub process: Arc<dyn ProcessControl>,
     /// Records the last minutes, for the overview.
     pub monitor: Arc<crate::monitor::HealthMonitor>,
+    /// The state of the scheduled backups.
+    pub backups: Arc<crate::backups::BackupScheduler>,
     /// The accounts whose names must be indexed again.
     pub name_index: Arc<crate::NameIndexQueue>,
     /// The rate limits and permits of callers from the network.

@@ -22,12 +22,14 @@
 //! | `api/` | the HTTP API |
 //! | `ad_hoc/` | the ad-hoc commands for XMPP clients (XEP-0133) |
 //! | `name_index/` | the index by which `user search` finds people |
+//! | `backups/` | the backups that the server makes on a schedule |
 //! | `monitor/` | the recent metrics of each member, and alerts |
 
 mod ad_hoc;
 mod administrators;
 mod api;
 mod audit;
+pub mod backups;
 mod caller;
 mod calls;
 pub mod cli;

@@ -64,6 +64,21 @@ pub const CONTROL_LONG_TIMEOUT: Duration = Duration::from_secs(4 * 3_600);
 /// How long the reader of a backup may read nothing. With sled, all writes wait meanwhile.
 pub const BACKUP_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The time between two readings of the folder of backups. A backup starts at most this long after it is due.
+pub const BACKUP_POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The pause after a scheduled backup has failed. Each attempt may read the whole store.
+pub const BACKUP_RETRY_DELAY: Duration = Duration::from_secs(3_600);
+
+/// The time that a scheduled backup may take before it counts as overdue.
+pub const BACKUP_GRACE: Duration = Duration::from_secs(2 * 3_600);
+
+/// The files that a backup leaves possible on its disk. A disk without inodes is full too.
+pub const BACKUP_RESERVE_INODES: u64 = 1_000;
+
+/// The description of a backup has some hundred bytes. A larger file in its place is not read to its end.
+pub const BACKUP_MANIFEST_BYTES_MAX: u64 = 64 << 10;
+
 /// How long open replies may take after the server has stopped.
 pub const CONTROL_LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -189,6 +204,18 @@ pub const METRICS_STORE_ALERTS_TTL: Duration = Duration::from_secs(60);
 
 /// How long the overview waits for a member. It must stay live while one hangs.
 pub const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the overview and the health check wait for the records of members. Both go on with the last ones then.
+pub const MEMBER_RECORDS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The pause before the records of members are written again, after a failure or at too low a format level.
+pub const MEMBER_RECORDS_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The records of members that one query reads.
+pub const MEMBER_RECORDS_PAGE_SIZE: usize = 256;
+
+/// How long the record of a dismissed member stays at least. It must outlast the history of the overview's charts.
+pub const DISMISSED_MEMBER_TTL: Duration = Duration::from_secs(3_600);
 
 /// A disk with a smaller free part needs attention, unless it has [`FREE_BYTES_ENOUGH`].
 pub const FREE_PERCENT_MIN: u64 = 10;

@@ -10,6 +10,7 @@ use crate::limits::BUTTON_BYTES_MAX;
 const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("archive.export", "Show an account's archive", "Show"),
     ("block.list", "Addresses that an account has blocked", "Show"),
+    ("cluster.dismiss", "Dismiss a crashed cluster member", "Dismiss"),
     ("cluster.slots", "Slots per cluster member", "Show"),
     ("cluster.drain", "Drain and stop this cluster member", "Drain and stop"),
     ("contact.list", "Contacts of an account", "Show"),

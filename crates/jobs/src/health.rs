@@ -43,6 +43,12 @@ pub enum AlertSubject {
     Disk,
     /// The store.
     Database,
+    /// The scheduled backups.
+    Backup,
+    /// A cluster member that has crashed.
+    Member,
+    /// A bridge or another component that is not connected.
+    Component,
     /// The server has more work than it can do.
     Load,
     /// An account's queue that is full, and refuses messages.
@@ -76,6 +82,9 @@ impl AlertSubject {
         (Self::Certificate, "certificate", "Certificate"),
         (Self::Disk, "disk", "Disk"),
         (Self::Database, "database", "Database"),
+        (Self::Backup, "backup", "Backup"),
+        (Self::Member, "member", "Cluster member"),
+        (Self::Component, "component", "Component"),
         (Self::Load, "load", "Overload"),
         (Self::Queue, "queue", "Full queue"),
         (Self::Webhook, "webhook", "Webhook"),
@@ -96,7 +105,7 @@ impl AlertSubject {
 
     /// True if its alerts concern the whole cluster, whichever member reports them.
     pub fn is_cluster_wide(self) -> bool {
-        matches!(self, Self::Webhook | Self::Directory | Self::Report)
+        matches!(self, Self::Member | Self::Component | Self::Webhook | Self::Directory | Self::Report)
     }
 
     /// An alert that can wait.

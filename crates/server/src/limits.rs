@@ -41,6 +41,10 @@ pub const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// enough for a response, and longer than a lease.
 pub const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The time limit for recording that a member stops on purpose. It is longer than the takeover of a dead member, which
+/// may have served that record.
+pub const STOP_RECORD_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// The time limit from the end of the sessions to the end of the process. In this time, the control socket finishes
 /// its replies, a member leaves, and the store closes. It is longer than the first two together. So if it is not
 /// enough, the store is the cause.

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stentor_admin::backups::BackupScheduler;
 use stentor_admin::operations::process::LogWarning;
 use stentor_admin::operations::server::ReloadReport;
 use stentor_admin::{CallerQuotas, ControlError, OperationResult, ProcessControl, ServerPhase};
@@ -48,6 +49,8 @@ pub(crate) struct ConnectionServices {
     pub(crate) jobs: stentor_jobs::JobContext,
     /// The rate limits of the API and the console.
     pub(crate) quotas: Arc<CallerQuotas>,
+    /// The schedule of backups.
+    pub(crate) backups: Arc<BackupScheduler>,
 }
 
 impl RunningServer {
@@ -146,7 +149,7 @@ impl RunningServer {
         }
         // The filter was checked with the configuration. So this only fails if the log does not exist any more.
         self.logs.set_filter(&next.log.filter).map_err(|error| refused(error.to_string()))?;
-        let ConnectionServices { services, federation, jobs, quotas } = &self.connections;
+        let ConnectionServices { services, federation, jobs, quotas, backups } = &self.connections;
         quotas.set_rate(next.admin.requests_per_second_max);
         self.hosts().upload_space.set_limit(Some(next.web.uploads_bytes_max).filter(|bytes| *bytes > 0));
         jobs.webhooks.reconfigure(endpoints);
@@ -165,6 +168,7 @@ impl RunningServer {
         let key_deriver = wiring::derive(&next);
         services.runtime.set_password_length_min(next.auth.password_length_min);
         *config = Arc::new(next);
+        backups.on_reload();
         loaded.warnings.log();
         self.log_reload(&changes);
         let pending_restart = changes.needs_restart.iter().map(|change| change.setting.clone());

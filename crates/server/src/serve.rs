@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stentor_admin::backups::BackupScheduler;
 use stentor_admin::monitor::HealthMonitor;
 use stentor_admin::socket::{ControlServer, ControlService};
 use stentor_admin::{AdminContext, CallerQuotas, ProcessControl, ServerPhase};
@@ -143,11 +144,13 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let uploads = if config.has_uploads() { files.clone() } else { None };
     accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
     let quotas = Arc::new(CallerQuotas::new(config.admin.requests_per_second_max));
+    let backups = BackupScheduler::new(&secret.derive("backups"));
     let connections = ConnectionServices {
         services: Arc::clone(&services),
         federation: federation.clone(),
         jobs: jobs.clone(),
         quotas: Arc::clone(&quotas),
+        backups: Arc::clone(&backups),
     };
     let server =
         Arc::new(RunningServer::new(config, source, logs, connections, cluster.clone(), sender.clone()));
@@ -159,6 +162,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         files,
         process: Arc::clone(&server) as _,
         monitor,
+        backups,
         quotas,
         name_index: Arc::default(),
         phase: sender,
@@ -166,6 +170,8 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     accepting.push(tokio::spawn(Arc::clone(&server).follow_catalog()));
     accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
+    accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
+    accepting.push(tokio::spawn(context.clone().track_members()));
     accepting.push(tokio::spawn(context.clone().maintain_name_index()));
     accepting
         .push(tokio::task::spawn_local(process::release_memory_periodically(Arc::clone(&context.services))));
@@ -174,7 +180,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     page_context.get_or_init(|| context.clone());
     control_service.set_running(context.clone());
     if let (Some(http), Some(probe_account)) = (&http, probe_account) {
-        http.set_running(ReadyState { context, probe_account });
+        http.set_running(ReadyState { context: context.clone(), probe_account });
     }
     tracing::info!("ready");
     process::notify(SystemdState::Ready(&serves));
@@ -191,8 +197,16 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let cluster = cluster.as_ref();
     let http = http.as_ref();
     let federation = federation.as_deref();
-    let handles =
-        ShutdownHandles { runtime: &runtime, cluster, http, federation, phase, close_control, control };
+    let handles = ShutdownHandles {
+        runtime: &runtime,
+        context: &context,
+        cluster,
+        http,
+        federation,
+        phase,
+        close_control,
+        control,
+    };
     tokio::select! {
         () = process::shut_down(handles, drain) => {}
         () = handlers.wait_for_stop() => {

@@ -9,11 +9,12 @@ use stentor_jobs::certificates::self_signed_alert;
 use stentor_jobs::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope, summarize_names};
 use tokio::task::spawn_blocking;
 
+use super::crashes;
 use super::sampler::{CounterSnapshot, bucket_deltas, percentile};
 use crate::limits::{COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
 use crate::operations::server::UploadStatus;
-use crate::operations::{reports, webhooks};
-use crate::{AdminContext, OperationResult};
+use crate::operations::{components, reports, webhooks};
+use crate::{AdminContext, OperationResult, backups};
 
 /// The checks of the parts in this crate.
 pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
@@ -23,6 +24,9 @@ pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
     super::full_queues::HEALTH,
+    backups::HEALTH,
+    crashes::HEALTH,
+    components::HEALTH,
     webhooks::HEALTH,
     reports::HEALTH,
 ];

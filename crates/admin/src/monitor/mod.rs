@@ -4,6 +4,7 @@
 //! all members.
 
 mod alerts;
+mod crashes;
 mod full_queues;
 mod sampler;
 
@@ -20,6 +21,7 @@ use stentor_runtime::RuntimeHandle;
 use tokio::sync::Notify;
 
 pub use alerts::UnreachableServer;
+pub(crate) use crashes::{MemberRecord, RecordedState};
 pub(crate) use sampler::{MetricsSample, percentile, slots_by_name};
 pub use stentor_jobs::health::{AlertSubject, HealthAlert};
 
@@ -49,6 +51,8 @@ struct MonitorState {
     /// The alerts of the last checks of the store, with their time.
     store_alerts: Option<(Instant, Vec<HealthAlert>)>,
     unreachable: Vec<UnreachableServer>,
+    /// The records of the cluster's members, as they were last read.
+    member_records: Vec<MemberRecord>,
     /// The samples that each other member has reported last. So the charts keep their history when a member dies.
     remote_samples: BTreeMap<u64, (Instant, Vec<MetricsSample>)>,
 }

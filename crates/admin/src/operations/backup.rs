@@ -1,5 +1,6 @@
 //! Backups by the running server. A file can be read only by its owner.
 
+use std::borrow::Borrow;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -92,7 +93,7 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
     let failed =
         |kind, error: &dyn std::fmt::Display| ControlError::new(kind, format!("{}: {error}", path.display()));
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
-    let mut file = file.map_err(|error| match error.kind() {
+    let file = file.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             let what = "the file already exists, and is not overwritten: choose another path, or move the \
                      existing file away";
@@ -108,7 +109,7 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
         }
         _ => failed(ControlErrorKind::Refused, &error),
     })?;
-    match export(store, &mut file, &path) {
+    match export(store, &file, &path) {
         Ok((rows, bytes)) => Ok(BackupReport { path, rows, bytes }),
         Err(error) => {
             // No restore accepts the file without its last line, but it would still be in the way.
@@ -118,27 +119,33 @@ pub fn write_backup(store: &Store, path: PathBuf) -> Result<BackupReport, Contro
     }
 }
 
-fn export(
-    store: &Store,
-    file: &mut File,
-    path: &Path,
-) -> Result<(u64, u64), stentor_store::StoreExportError> {
-    let summary = store.export(&mut SyncingWriter { file, unsynced: 0 })?;
+fn export(store: &Store, file: &File, path: &Path) -> Result<(u64, u64), stentor_store::StoreExportError> {
+    let summary = store.export(&mut SyncingWriter::new(file))?;
     file.sync_all()?;
     stentor_files::sync_name(path)?;
     Ok((summary.rows, file.metadata()?.len()))
 }
 
 /// A file that is synced in chunks.
-struct SyncingWriter<'a> {
-    file: &'a mut File,
+pub(crate) struct SyncingWriter<F> {
+    file: F,
     unsynced: usize,
 }
 
-impl Write for SyncingWriter<'_> {
+impl<F> SyncingWriter<F> {
+    pub(crate) fn new(file: F) -> Self {
+        Self { file, unsynced: 0 }
+    }
+
+    pub(crate) fn into_inner(self) -> F {
+        self.file
+    }
+}
+
+impl<F: Borrow<File> + Write> Write for SyncingWriter<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= UNSYNCED_BYTES_MAX {
-            self.file.sync_data()?;
+            self.file.borrow().sync_data()?;
             self.unsynced = 0;
         }
         let written = self.file.write(bytes)?;

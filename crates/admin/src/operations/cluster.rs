@@ -1,4 +1,5 @@
-//! `stentor cluster status`, `members`, `locate`, `slots` and `drain`: a running cluster, as this member sees it.
+//! `stentor cluster status`, `members`, `locate`, `slots`, `drain` and `dismiss`: a running cluster, as this member
+//! sees it.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,7 +7,7 @@ use std::net::SocketAddr;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, RoutingTable, Slot};
+use stentor_engine::{EntityKey, FormatLevel, RoutingTable, Slot};
 
 use super::server::stop_and_wait;
 use crate::cli::{CliError, CliSession, table};
@@ -337,5 +338,36 @@ impl Operation for Drain {
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         stop_and_wait(cli_session, &self)
+    }
+}
+
+/// Dismiss a crashed cluster member
+///
+/// The warning about it ends. Do this if the member will not return. It can still join again at any time.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Dismiss {
+    /// The cluster member's name
+    pub name: String,
+}
+
+impl Operation for Dismiss {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("cluster.dismiss", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST)
+            .global();
+    type Output = Done;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().detail(self.name.clone())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        context.dismiss_crash(&self.name).await?;
+        Done::OK
+    }
+
+    fn format_output(&self, _: &Done) -> Vec<String> {
+        vec![format!("the cluster member {} is dismissed", self.name)]
     }
 }

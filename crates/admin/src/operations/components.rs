@@ -1,9 +1,11 @@
 //! `stentor component list`: the components, and whether they are connected.
 
 use clap::Args;
+use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::protocol::remote;
+use stentor_jobs::health::{AlertSubject, HealthAlert, HealthCheck, HealthScope};
 
 use super::s2s::links;
 use crate::cli::table;
@@ -40,16 +42,9 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let config = context.config();
         let mut entries = Vec::new();
-        for domain in config.components.secrets.keys() {
-            let links = links(context, domain, remote::ListRemoteLinks {}).await?;
-            entries.push(ComponentEntry {
-                domain: domain.clone(),
-                names: config.components.names.get(domain).cloned().unwrap_or_default(),
-                is_connected: links.iter().any(|link| link.state == "open"),
-                waiting: links.iter().map(|link| link.waiting).sum(),
-            });
+        for domain in context.config().components.secrets.keys() {
+            entries.push(entry(context, domain).await?);
         }
         Ok(ResultPage::new(entries, false))
     }
@@ -61,4 +56,35 @@ impl Operation for List {
         };
         table(&["COMPONENT", "STATE", "WAITING"], &page.entries.iter().map(row).collect::<Vec<_>>())
     }
+}
+
+async fn entry(context: &AdminContext, domain: &str) -> OperationResult<ComponentEntry> {
+    let links = links(context, domain, remote::ListRemoteLinks {}).await?;
+    Ok(ComponentEntry {
+        domain: domain.to_owned(),
+        names: context.config().components.names.get(domain).cloned().unwrap_or_default(),
+        is_connected: links.iter().any(|link| link.state == "open"),
+        waiting: links.iter().map(|link| link.waiting).sum(),
+    })
+}
+
+/// Reports the components that are not connected. That is urgent once somebody has written to one.
+pub(crate) const HEALTH: HealthCheck<AdminContext> =
+    HealthCheck { scope: HealthScope::Store, run: |context| Box::pin(alerts(context)) };
+
+async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let config = context.config();
+    let entries = join_all(config.components.secrets.keys().map(|domain| entry(context, domain))).await;
+    let mut alerts = Vec::new();
+    for ComponentEntry { domain, is_connected, waiting, .. } in entries.into_iter().flatten() {
+        if is_connected {
+            continue;
+        }
+        let is_urgent = waiting > 0;
+        let effect = if is_urgent { ", and messages are waiting for it" } else { "" };
+        let text =
+            format!("The component {domain} is not connected{effect}. Start its program, or read its log.");
+        alerts.push(HealthAlert { subject: AlertSubject::Component, is_urgent, text });
+    }
+    Ok(alerts)
 }

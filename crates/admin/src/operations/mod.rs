@@ -6,6 +6,7 @@ pub mod announce;
 pub mod archives;
 pub mod audit;
 pub mod backup;
+pub mod backups;
 pub mod ban;
 pub mod ban_list;
 pub mod bulk;
@@ -198,6 +199,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<cluster::Locate>(),
     OperationEntry::new::<cluster::Slots>(),
     OperationEntry::new::<cluster::Drain>(),
+    OperationEntry::new::<cluster::Dismiss>(),
     OperationEntry::new::<upgrade::Status>(),
     OperationEntry::new::<upgrade::Finish>(),
     OperationEntry::new::<transfer::Describe>(),
@@ -208,6 +210,8 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<transfer::Export>(),
     OperationEntry::new::<backup::Backup>(),
     OperationEntry::new::<backup::Stream>(),
+    OperationEntry::new::<backups::List>(),
+    OperationEntry::new::<backups::Create>(),
     OperationEntry::new::<store::Check>(),
     OperationEntry::new::<server::Status>(),
     OperationEntry::new::<overview::Show>(),
@@ -244,6 +248,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("node", "Create PubSub nodes, subscribe and publish, without a client"),
     ("webhook", "Show the state of the webhooks, and test them"),
     ("push", "List your own apps, register devices, and test their push notifications"),
+    ("backups", "List the scheduled backups, and make one now"),
     ("component", "Show the state of bridges and other components"),
     ("token", "Create, list and delete the tokens of the HTTP API"),
     ("admin", "Grant and revoke administrator roles"),

@@ -1,6 +1,7 @@
 //! `stentor overview`: the members, their recent metrics, and health alerts. The console's first page shows it.
 
 use super::scripts::ScriptEntry;
+use super::server::backup_age;
 use std::collections::BTreeMap;
 
 use clap::Args;
@@ -11,10 +12,12 @@ use stentor_jobs::JobStatus;
 use stentor_runtime::cluster::{MemberLiveness, MemberStatus};
 use tokio::time::timeout;
 
+use crate::backups::BackupStatus;
 use crate::cli::table;
 use crate::limits::{MEMBER_REPORT_TIMEOUT, SAMPLE_INTERVAL};
 use crate::monitor::{
-    AlertSubject, HealthAlert, MemberReport, MetricsSample, UnreachableServer, percentile, slots_by_name,
+    AlertSubject, HealthAlert, MemberRecord, MemberReport, MetricsSample, RecordedState, UnreachableServer,
+    percentile, slots_by_name,
 };
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -32,9 +35,12 @@ pub struct Show {}
 pub struct ServerOverview {
     /// The name of the cluster member that responded. `null` for a single server.
     pub answered_by: Option<String>,
-    /// The cluster members, sorted by name, including those that left in the last few minutes. A single
-    /// server lists only itself.
+    /// The cluster members, sorted by name, including those that have crashed, and those that left in the
+    /// last few minutes. A single server lists only itself.
     pub members: Vec<MemberOverview>,
+    /// The scheduled backups. `null` if the server makes none.
+    #[serde(default)]
+    pub backups: Option<BackupStatus>,
     /// Remote servers that could not be reached within the last hour, and have not been reached since.
     pub unreachable: Vec<UnreachableServer>,
     /// The interval between two points of the history, in seconds.
@@ -61,6 +67,9 @@ pub struct MemberOverview {
     pub uptime_seconds: Option<u64>,
     /// Seconds since the cluster member left, if it has left.
     pub gone_seconds: Option<u64>,
+    /// True if the cluster member is gone without having been stopped. It is listed until it returns or is dismissed.
+    #[serde(default)]
+    pub has_crashed: bool,
     /// Problems that need attention on this cluster member. The responding server also lists cluster-wide
     /// problems.
     pub concerns: Vec<HealthAlert>,
@@ -188,11 +197,15 @@ impl Operation for Show {
             unreachable.map(|server| (server.domain.clone(), server.clone())).collect();
         let mut members: Vec<_> =
             reports.into_iter().map(|(member, report)| member.with_report(report)).collect();
-        members.extend(removed_members(&members, &slots));
+        let removed = removed_members(&members, &slots);
+        let mut gone = with_crashes(removed, &context.absent_members().await, AdminContext::now());
+        gone.retain(|gone| members.iter().all(|member| member.name != gone.name));
+        members.extend(gone);
         members.sort_by(|one, other| (one.name.len(), &one.name).cmp(&(other.name.len(), &other.name)));
         Ok(ServerOverview {
             answered_by,
             members,
+            backups: BackupStatus::collect(context),
             unreachable: unreachable.into_values().collect(),
             step_seconds: SAMPLE_INTERVAL.as_secs(),
             history: history(slots, &series),
@@ -206,6 +219,9 @@ impl Operation for Show {
         };
         let rows: Vec<_> = overview.members.iter().map(row).collect();
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
+        lines.extend(
+            overview.backups.as_ref().map(|backups| format!("last good backup: {}", backup_age(backups))),
+        );
         for member in &overview.members {
             let concerns = member.concerns.iter().filter(|concern| concern.subject != AlertSubject::Job);
             lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
@@ -235,6 +251,7 @@ impl MemberOverview {
             version: None,
             uptime_seconds: None,
             gone_seconds: None,
+            has_crashed: false,
             concerns: Vec::new(),
             jobs: Vec::new(),
             scripts: Vec::new(),
@@ -293,6 +310,23 @@ fn removed_members(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) 
         ..MemberOverview::new(name.clone(), MemberState::Gone, 0)
     };
     steps_ago.into_iter().map(member).collect()
+}
+
+/// Corrects the members that the slot history shows as removed by the records of absent members.
+fn with_crashes(mut gone: Vec<MemberOverview>, records: &[MemberRecord], now: u64) -> Vec<MemberOverview> {
+    for record in records {
+        let removed =
+            gone.iter().position(|member| member.name == record.name).map(|index| gone.remove(index));
+        let gone_seconds = match (record.state, removed) {
+            (RecordedState::Crashed(at), _) => Some(now.saturating_sub(at) / 1_000),
+            // Its crash is about to be recorded.
+            (RecordedState::Running, Some(removed)) => removed.gone_seconds,
+            (RecordedState::Running, None) | (RecordedState::Dismissed(_), _) => continue,
+        };
+        let member = MemberOverview::new(record.name.clone(), MemberState::Gone, 0);
+        gone.push(MemberOverview { gone_seconds, has_crashed: true, ..member });
+    }
+    gone
 }
 
 /// Adds up the samples of all members. Each series is paired with the number of steps since its last sample.

@@ -7,6 +7,7 @@ use stentor_config::{Config, ConfigDiff, SettingChange};
 use stentor_engine::FormatLevel;
 use stentor_runtime::RuntimeHandle;
 
+use crate::backups::BackupStatus;
 use crate::cli::{CliError, CliSession, duration};
 use crate::limits::SHUTDOWN_TIMEOUT;
 use crate::monitor::{AlertSubject, HealthAlert};
@@ -43,6 +44,9 @@ pub struct ServerStatus {
     pub sessions: Option<u64>,
     /// The space for uploaded files. `null` if no host allows uploads.
     pub uploads: Option<UploadStatus>,
+    /// The scheduled backups. `null` if the server makes none.
+    #[serde(default)]
+    pub backups: Option<BackupStatus>,
     /// True if new features stay disabled until `stentor cluster upgrade finish` is run.
     #[serde(default)]
     pub is_upgrading: bool,
@@ -97,6 +101,7 @@ impl Operation for Status {
             is_draining: *context.phase.borrow() != ServerPhase::Running,
             sessions: Some(sessions as u64),
             uploads: UploadStatus::collect(&context.administration),
+            backups: BackupStatus::collect(context),
             is_upgrading: context.administration.level() < FormatLevel::NEWEST,
             concerns,
         })
@@ -118,6 +123,7 @@ impl Operation for Status {
             let free = uploads.free_bytes.map_or("no limit".to_owned(), |bytes| megabytes(bytes) + " free");
             format!("uploads:   {} used, {free}", megabytes(uploads.used_bytes))
         }));
+        lines.extend(status.backups.as_ref().map(|backups| format!("backup:    {}", backup_age(backups))));
         let unfinished = "upgrade:   not finished, see `stentor cluster upgrade status`";
         lines.extend(status.is_upgrading.then(|| unfinished.to_owned()));
         lines.extend(status.concerns.iter().map(format_alert));
@@ -136,6 +142,11 @@ fn with_subjects_of_0_1(alerts: Vec<HealthAlert>) -> Vec<HealthAlert> {
         all.push(alert);
     }
     all
+}
+
+/// The age of the last good backup, such as `3h 12m ago`.
+pub(super) fn backup_age(backups: &BackupStatus) -> String {
+    backups.age_seconds.map_or("none yet".to_owned(), |seconds| format!("{} ago", duration(seconds)))
 }
 
 fn format_alert(health_alert: &HealthAlert) -> String {

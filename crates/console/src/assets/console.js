@@ -13,6 +13,7 @@ async function refresh(live) {
   if (!document.hidden) {
     const page = await load(`${location.pathname}?live=yes`, AbortSignal.timeout(ANSWER_MS)).catch(() => null);
     const fresh = page?.querySelector("[data-live]");
+    fresh?.querySelectorAll("time[datetime]").forEach((time) => showLocalTime(time));
     document.body.classList.toggle("stale", !fresh);
     document.getElementById("stale").hidden = Boolean(fresh);
     const reason = page?.querySelector("#problem, .notice.bad")?.textContent;

@@ -10,18 +10,11 @@ use crate::limits::{INLINE_COUNT_ACCOUNTS_MAX, WARNINGS_DISPLAYED_MAX};
 use crate::request::ConsoleRequest;
 use crate::view::{ButtonCard, ConsolePage, PropertyCard, StatusTone, TableCard, TableCell};
 
-/// Adds the cards that the person's role allows.
-pub(super) async fn add(page: &mut ConsolePage, request: &ConsoleRequest) -> OperationResult<()> {
-    if request.is_available(&user_count::Count::METADATA) {
-        add_people(page, request).await?;
+/// Adds the card with the active accounts, if the person's role allows it.
+pub(super) async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> OperationResult<()> {
+    if !request.is_available(&user_count::Count::METADATA) {
+        return Ok(());
     }
-    if request.is_available(&process::Warnings::METADATA) {
-        page.add(warnings(request).await?);
-    }
-    Ok(())
-}
-
-async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> OperationResult<()> {
     let input = user_list::List {
         host: None,
         prefix: None,
@@ -47,7 +40,11 @@ async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> Operati
     Ok(())
 }
 
-async fn warnings(request: &ConsoleRequest) -> OperationResult<TableCard> {
+/// The card with the log's recent warnings. `None` if the person's role does not allow it.
+pub(super) async fn warnings(request: &ConsoleRequest) -> OperationResult<Option<TableCard>> {
+    if !request.is_available(&process::Warnings::METADATA) {
+        return Ok(None);
+    }
     let list = request.call(&process::Warnings {}).await?;
     let mut table =
         TableCard::new("Recent warnings", &["What", "Kind", "When"], "No warnings since the server started.");
@@ -63,5 +60,5 @@ async fn warnings(request: &ConsoleRequest) -> OperationResult<TableCard> {
     if list.entries.len() > WARNINGS_DISPLAYED_MAX {
         table.pages.extend(request.action("Show all", &process::Warnings::METADATA, &[]));
     }
-    Ok(table)
+    Ok(Some(table))
 }

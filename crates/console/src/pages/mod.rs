@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod accounts;
 mod activity;
+mod backups;
 mod domains;
 mod groups;
 mod integrations;
@@ -28,6 +29,7 @@ const INVITATIONS: &str = "/console/invitations";
 const REPORTS: &str = "/console/reports";
 const SESSIONS: &str = "/console/sessions";
 const SPACE: &str = "/console/space";
+const BACKUPS: &str = "/console/backups";
 const SETTINGS: &str = "/console/settings";
 const CERTIFICATES: &str = "/console/certificates";
 const COMPONENTS: &str = "/console/components";
@@ -133,6 +135,7 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 &ops::space::Files::METADATA,
                 "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5",
             ),
+            entry(BACKUPS, "Backups", &ops::backups::List::METADATA, "M2.5 4h15v4h-15zM4 8v8.5h12V8M8 11h4"),
             entry(
                 SETTINGS,
                 "Settings",
@@ -220,6 +223,7 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (REPORTS, _) => moderation::reports(request).await,
         (SESSIONS, _) => usage::sessions(request).await,
         (SPACE, _) => usage::space(request).await,
+        (BACKUPS, _) => backups::page(request).await,
         // The second path is that of earlier releases.
         (SETTINGS | "/console/glance", _) => settings::page(request).await,
         (CERTIFICATES, _) => domains::certificates(request).await,

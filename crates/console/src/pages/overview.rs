@@ -5,15 +5,18 @@ use actix_web::rt::time::timeout;
 use askama::Template;
 use stentor_admin::monitor::AlertSubject;
 use stentor_admin::operations::overview::{self, HistoryPoint, MemberOverview, MemberState, ServerOverview};
-use stentor_admin::operations::{announce, invitations, trace};
+use stentor_admin::operations::{announce, cluster, invitations, trace};
 use stentor_admin::{Operation, OperationResult};
 
-use super::{CERTIFICATES, HOME, LDAP, REPORTS, SERVERS, SETTINGS, SPACE, WEBHOOKS, activity, menu_entries};
+use super::{
+    BACKUPS, CERTIFICATES, COMPONENTS, HOME, LDAP, REPORTS, SERVERS, SETTINGS, SPACE, WEBHOOKS, activity,
+    backups, menu_entries,
+};
 use crate::chart::{ChartCurve, bands, curve};
 use crate::humanize::{ago, capital, count, duration, number, rounded, sentence};
 use crate::limits::{ACTIVITY_TIMEOUT, UNREACHABLE_NAMED_MAX};
-use crate::request::ConsoleRequest;
-use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCell};
+use crate::request::{ConsoleRequest, FormValues};
+use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell};
 
 const SLOTS: f64 = 4_096.0;
 /// The style sheet has this many colours for members.
@@ -32,6 +35,9 @@ struct LiveOverview {
     charts: [OverviewChart; 4],
     /// The time that the charts show.
     span: String,
+    /// The age of the last good backup. `None` if the server makes none.
+    last_backup: Option<String>,
+    warnings: Option<TableCard>,
 }
 
 struct MemberCard {
@@ -45,6 +51,8 @@ struct MemberCard {
     /// Its area in the chart of slots.
     band: String,
     note: String,
+    /// The button that dismisses a member that has crashed.
+    dismiss: Option<PageLink>,
 }
 
 struct OverviewChart {
@@ -55,6 +63,11 @@ struct OverviewChart {
 }
 
 pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
+    let is_refresh = !request.parameter("live").is_empty();
+    // The forms behind its buttons must lead back to the whole page.
+    let mut request = request.clone();
+    request.query = FormValues::default();
+    let request = &request;
     let overview = request.call(&overview::Show {}).await?;
     let ServerOverview { answered_by, members, history, step_seconds, .. } = &overview;
     let steps = history.len().saturating_sub(1).max(STEPS_MIN);
@@ -83,7 +96,12 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     page.add(LiveOverview {
         is_cluster: answered_by.is_some(),
         concerns: concerns(request, &overview),
-        members: members.iter().zip(bands).enumerate().map(member).collect(),
+        members: members
+            .iter()
+            .zip(bands)
+            .enumerate()
+            .map(|(index, (member, band))| member_card(request, index, member, band))
+            .collect(),
         charts: [
             chart("Sessions", "online", 1, |history_point| Some(history_point.sessions as f64)),
             chart("Messages", "per second", RECENT_STEPS, |history_point| {
@@ -95,41 +113,47 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
             chart("Latency (p99)", "ms", RECENT_STEPS, |history_point| history_point.acknowledgement_ms),
         ],
         span: if seconds < 120 { count(seconds, "second") } else { duration(seconds) },
+        last_backup: overview.backups.as_ref().map(backups::last_backup),
+        warnings: activity::warnings(request).await?,
     });
     // The page must show the state of the cluster even while a part of it does not respond.
-    if request.parameter("live").is_empty() {
-        let added = timeout(ACTIVITY_TIMEOUT, activity::add(&mut page, request)).await;
+    if !is_refresh {
+        let added = timeout(ACTIVITY_TIMEOUT, activity::add_people(&mut page, request)).await;
         if !matches!(added, Ok(Ok(()))) {
-            page.add(NoticeBox::new(
-                StatusTone::Plain,
-                "The active accounts and the recent warnings could not be read.",
-            ));
+            page.add(NoticeBox::new(StatusTone::Plain, "The active accounts could not be read."));
         }
     }
     Ok(page)
 }
 
-fn member((index, (member, band)): (usize, (&MemberOverview, String))) -> MemberCard {
+fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, band: String) -> MemberCard {
     let tone = match member.state {
         MemberState::Serving => StatusTone::Good,
         MemberState::Joining | MemberState::Draining => StatusTone::Warn,
         MemberState::Unreachable | MemberState::Gone => StatusTone::Bad,
     };
     let note = match (member.gone_seconds, member.uptime_seconds.zip(member.version.as_ref())) {
+        (Some(seconds), _) if member.has_crashed => format!("Crashed {}", ago(seconds)),
         (Some(seconds), _) => format!("Left {}", ago(seconds)),
         (None, Some((seconds, version))) => format!("Version {version}, up {}", duration(seconds)),
         (None, None) => "Not responding".to_owned(),
     };
+    let (state, dismiss) = if member.has_crashed {
+        ("crashed", request.action("Dismiss", &cluster::Dismiss::METADATA, &[("name", &member.name)]))
+    } else {
+        (member.state.name(), None)
+    };
     MemberCard {
         name: member.name.clone(),
         colour: index % COLOURS,
-        state: TableCell::badge(capital(member.state.name()), tone),
+        state: TableCell::badge(capital(state), tone),
         is_gone: member.state == MemberState::Gone,
         sessions: member.sessions.map_or("–".to_owned(), number),
         slots: member.slots,
         percent: (member.slots as f64 / SLOTS * 100.0).round(),
         band,
         note,
+        dismiss,
     }
 }
 
@@ -137,12 +161,18 @@ fn member((index, (member, band)): (usize, (&MemberOverview, String))) -> Member
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
     let mut notices: Vec<NoticeBox> = Vec::new();
-    for MemberOverview { name, state, concerns, .. } in &overview.members {
+    for MemberOverview { name, state, has_crashed, concerns, .. } in &overview.members {
         notices.extend(match state {
             MemberState::Unreachable => Some(notice(
                 StatusTone::Bad,
                 format!("{name} is not responding."),
                 "If its lease expires, the other cluster members take over its slots.",
+            )),
+            MemberState::Gone if *has_crashed => Some(notice(
+                StatusTone::Bad,
+                format!("{name} has crashed."),
+                "It ended without being stopped, or was cut off from the database. The other cluster members have \
+                 taken over its slots. Start it again, or dismiss it if it will not return.",
             )),
             MemberState::Gone => Some(notice(
                 StatusTone::Warn,
@@ -152,6 +182,10 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
             _ => None,
         });
         for concern in concerns {
+            // A member that has crashed has its own notice.
+            if concern.subject == AlertSubject::Member {
+                continue;
+            }
             if notices.iter().any(|notice| notice.text == sentence(&concern.text)) {
                 continue;
             }
@@ -159,6 +193,8 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
             let path = match concern.subject {
                 AlertSubject::Certificate => CERTIFICATES,
                 AlertSubject::Disk => SPACE,
+                AlertSubject::Backup => BACKUPS,
+                AlertSubject::Component => COMPONENTS,
                 AlertSubject::Webhook => WEBHOOKS,
                 AlertSubject::Directory => LDAP,
                 AlertSubject::Report => REPORTS,

@@ -53,7 +53,7 @@ pub(super) const HELP_SECTIONS: &[(&str, &[&str])] = &[
     ("Domains and other servers", &["domain", "certificate", "s2s", "proxy-config"]),
     ("Access", &["console", "admin", "token", "whoami"]),
     ("Programs", &["message", "stanza", "node", "webhook", "push", "script", "component"]),
-    ("Data", &["backup", "restore", "import", "export", "store"]),
+    ("Data", &["backup", "backups", "restore", "import", "export", "store"]),
     ("This program", &["completions", "manual", "version"]),
 ];
 
@@ -109,7 +109,7 @@ pub enum LocalCommand {
     ///
     /// The command changes the configuration, restarts the installed service, and waits for the certificate.
     /// The domain must resolve to this machine, and port 80 must be reachable and not in use. It is safe to
-    /// repeat the command.
+    /// repeat the command. With an embedded store, it also turns on nightly backups.
     ///
     /// With --calls, it also configures coturn for audio and video calls. Without --agree, it only configures
     /// coturn.
@@ -142,8 +142,9 @@ pub enum LocalCommand {
     /// Create the store from a backup. The server must be stopped
     ///
     /// The backup may come from a different storage engine. The store's folder must be empty, or not exist.
+    /// A scheduled backup also restores the uploaded files, and replaces a store that has no accounts.
     Restore {
-        /// The file that `stentor backup` wrote, or - for standard input
+        /// The folder of a scheduled backup, the file that `stentor backup` wrote, or - for standard input
         #[arg(value_name = "FILE")]
         path: PathBuf,
     },

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{CliError, CliOutput};
+use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_config::{Config, ListenerInfo, StoreEngine, settings_digest};
 use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, pooler_problem};
 
@@ -38,6 +38,7 @@ pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliEr
     output.print(&data, |_| {
         let mut lines = loaded.warnings.lines();
         lines.extend(listeners.iter().map(describe));
+        lines.push(describe_backups(&loaded.config));
         lines.push(format!("{}: fine, serves {}", file.display(), domains.join(", ")));
         if let (Some(member), Some(digest)) = (member, &digest) {
             let id = &member.id;
@@ -119,6 +120,22 @@ fn describe(listener: &ListenerInfo) -> String {
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let reachability = if listener.is_public() { "open to other machines" } else { "only for this machine" };
     format!("port for {peers}: {}, {reachability} ({setting})", addresses.join(" and "))
+}
+
+/// Says whether the server makes backups by itself.
+pub(super) fn describe_backups(config: &Config) -> String {
+    match config.backup_folder() {
+        Some(folder) => format!(
+            "backups: one every {}, the last {} kept in {}",
+            plural(config.backups.interval_hours, "hour"),
+            config.backups.keep_count,
+            folder.display()
+        ),
+        None if config.cluster.is_some() => {
+            "backups: a cluster makes none by itself; use the tools of the database".to_owned()
+        }
+        None => "backups: none are scheduled (backups.folder)".to_owned(),
+    }
 }
 
 /// Root can read files that the server's own user cannot. So root runs the command again as that user, who owns the data

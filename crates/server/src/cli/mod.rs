@@ -11,6 +11,7 @@ mod own_address;
 mod progress;
 mod proxy;
 mod restore;
+mod restore_folder;
 mod script;
 mod setup;
 mod source;

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{CliError, CliOutput};
+use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::MemberId;
@@ -20,12 +20,14 @@ use stentor_store::{
 };
 
 use super::progress::{ByteProgress, CountingIo};
+use super::restore_folder;
 use crate::wiring::{self, SharedDatabase};
 
 /// The number of accounts that are read in one page.
 const ACCOUNTS_PAGE: usize = 1_000;
 
-/// Creates the store of `config` from the backup at `path`. `-` is the standard input.
+/// Creates the store of `config` from the backup at `path`. `-` is the standard input. A folder is a scheduled backup,
+/// which also has the uploaded files.
 pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<(), CliError> {
     // The store's own lock would refuse too, but this message says what to do.
     if ControlClient::connect(&config.control.socket).is_ok() {
@@ -34,6 +36,41 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
             "the server is running: stop it with `stentor stop` first",
         ));
     }
+    if path == Path::new("-") || !path.is_dir() {
+        let (location, rows) = restore_store(config, path, output)?;
+        let data = serde_json::json!({ "rows": rows, "store": location });
+        return output.print(&data, |_| vec![format!("{location}: {rows} rows")]);
+    }
+    let backup = restore_folder::open_verified(path)?;
+    restore_folder::set_aside_unused_store(config, output)?;
+    require_empty_store(config, &backup.store_file())?;
+    // The files come first. So a store exists only once everything is there, and a failed restore can be repeated.
+    restore_folder::restore_uploads(config, &backup, output)?;
+    let (location, rows) = restore_store(config, &backup.store_file(), output)?;
+    let warned = restore_folder::warn_of_missing_secret(config, output);
+    chown_like(&config.store.path, &config.data)?;
+    warned?;
+    let files = backup.manifest.files;
+    let data = serde_json::json!({ "rows": rows, "store": location, "files": files });
+    output.print(&data, |_| vec![format!("{location}: {rows} rows, {}", plural(files, "uploaded file"))])
+}
+
+/// Fails if the store has data, as restoring the file at `path` would.
+fn require_empty_store(config: &Config, path: &Path) -> Result<(), CliError> {
+    let checked = if config.store.embedded().is_some() {
+        let has_files = config.store.path.read_dir().is_ok_and(|mut files| files.next().is_some());
+        if has_files { Err(RestoreError::NotEmpty(config.store.path.clone())) } else { Ok(()) }
+    } else {
+        let input = BufReader::new(File::open(path).map_err(|error| CliError::for_file(path, &error))?);
+        let database = open_shared(config)?;
+        PreparedRestore::new(&*read_only_backend(&*database)?.reader(), input).map(drop)
+    };
+    checked
+        .map_err(|error| restore_failure(error, path, config.store.url.as_deref().unwrap_or_default(), None))
+}
+
+/// Creates the store from the file at `path`. Returns the store's location, and the number of its rows.
+fn restore_store(config: &Config, path: &Path, output: &CliOutput) -> Result<(String, u64), CliError> {
     let file: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(std::io::stdin()),
         false => Box::new(File::open(path).map_err(|error| CliError::for_file(path, &error))?),
@@ -87,8 +124,7 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
         );
         output.print_warning(&text, None);
     }
-    let data = serde_json::json!({ "rows": summary.rows, "store": location });
-    output.print(&data, |_| vec![format!("{location}: {} rows", summary.rows)])
+    Ok((location, summary.rows))
 }
 
 /// Stores the secret of the backup where the server looks for it. Returns whether there is a secret now.

@@ -1,5 +1,6 @@
 //! `stentor setup`: from the installed package to a domain with a trusted certificate, and working calls.
 
+mod backups;
 mod calls;
 
 use std::fs::{self, File, Permissions};
@@ -80,6 +81,7 @@ pub(super) fn run(
                 "{domain} has a trusted certificate until {}. It renews automatically.",
                 entry.expires.as_deref().unwrap_or_default()
             ),
+            super::check::describe_backups(&config),
             format!("Create an account: sudo stentor user create NAME@{domain}"),
             "Open the console:  sudo stentor console".to_owned(),
         ];
@@ -166,6 +168,7 @@ fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Resul
     let mut document = parse_document(text)?;
     if arguments.agree {
         add_acme(&mut document, config, arguments)?;
+        backups::edit_config(&mut document, config)?;
     }
     if arguments.calls {
         calls::edit_config(&mut document, config, &arguments.domain)?;
@@ -357,6 +360,19 @@ mod tests {
             assert_eq!(set_up(&done, "example.org").as_ref(), Ok(&done));
             assert!(set_up(&done, "example.net").is_err());
         }
+    }
+
+    #[test]
+    fn setup_turns_on_backups_where_the_service_may_write() {
+        let folder = |text: &str| parse(&set_up(text, "example.org").unwrap()).unwrap().backups.folder;
+        let installed = folder(PACKAGED).unwrap();
+        let unit = include_str!("../../../../packaging/stentor.service");
+        assert!(unit.contains(&format!("\nReadWritePaths=-{}\n", installed.display())));
+        let host = "[[host]]\ndomain = 'localhost'\n";
+        assert_eq!(folder(host), Some("/etc/stentor/data/backups".into()));
+        assert_eq!(folder(&format!("{host}[backups]\nfolder = '/mnt'\n")), Some("/mnt".into()));
+        let database = "[store]\nengine = 'postgres'\nurl = 'postgresql://a@localhost/a'\n";
+        assert_eq!(folder(&format!("{host}{database}")), None);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use stentor_admin::ServerPhase;
+use stentor_admin::{AdminContext, ServerPhase};
 use stentor_net::federation::FederationManager;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{Runtime, RuntimeHandle};
@@ -16,6 +16,7 @@ use crate::wiring::{self, OpsHttpServer};
 /// The parts to be stopped.
 pub(crate) struct ShutdownHandles<'a> {
     pub(crate) runtime: &'a Runtime,
+    pub(crate) context: &'a AdminContext,
     pub(crate) cluster: Option<&'a ClusterHandle>,
     pub(crate) http: Option<&'a OpsHttpServer>,
     pub(crate) federation: Option<&'a FederationManager>,
@@ -29,6 +30,9 @@ pub(crate) struct ShutdownHandles<'a> {
 /// Stops a server. Its sessions have the time `drain` to end. If the store does not respond, some threads may still
 /// be waiting for it afterwards.
 pub(crate) async fn shut_down(handles: ShutdownHandles<'_>, drain: Duration) {
+    if let Some(cluster) = handles.cluster {
+        wiring::record_orderly_stop(cluster, handles.context).await;
+    }
     if let Some(cluster) = handles.cluster
         && !drain.is_zero()
     {
@@ -45,7 +49,7 @@ pub(crate) async fn shut_down(handles: ShutdownHandles<'_>, drain: Duration) {
 }
 
 async fn close(handles: ShutdownHandles<'_>, drain: Duration) {
-    let ShutdownHandles { runtime, cluster, http, federation, phase, close_control, control } = handles;
+    let ShutdownHandles { runtime, cluster, http, federation, phase, close_control, control, .. } = handles;
     if let Some(federation) = federation {
         close_incoming_peers(federation).await;
     }

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
+use stentor_admin::AdminContext;
 use stentor_auth::ServerSecret;
 use stentor_cluster::{GossipKeys, MembershipEnd};
 use stentor_config::{Config, describe_difference, read_gossip_keys, settings_digest};
@@ -23,7 +24,7 @@ use super::level;
 use super::ports::listen_hint;
 use super::secret::{proposed_secret, secret};
 use super::settings::{self, identity};
-use crate::limits::{LEASE_CHECK_INTERVAL, LEAVE_TIMEOUT};
+use crate::limits::{LEASE_CHECK_INTERVAL, LEAVE_TIMEOUT, STOP_RECORD_TIMEOUT};
 
 /// The store, membership and secret that the runtime needs to start.
 pub(crate) struct StartupState {
@@ -167,6 +168,18 @@ pub(crate) fn reload_member_keys(
     handle.set_tls(tls(member)?).map_err(|error| unusable_file(&member.certificate, error))?;
     handle.set_gossip_keys(keys);
     Ok(())
+}
+
+/// Tells the other members that this one has not crashed. It comes first, while all members still serve their slots.
+pub(crate) async fn record_orderly_stop(handle: &ClusterHandle, context: &AdminContext) {
+    tokio::select! {
+        () = context.record_orderly_stop() => return,
+        () = wait_for_lease_expiry(handle) => {}
+        () = tokio::time::sleep(STOP_RECORD_TIMEOUT) => {}
+    }
+    tracing::warn!(
+        "could not record that this server was stopped; the other cluster members may report it as crashed"
+    );
 }
 
 /// Moves the member's slots to others, within this time.

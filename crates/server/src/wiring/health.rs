@@ -1,6 +1,7 @@
-//! The metrics of health alerts and of push notifications.
+//! The metrics of health alerts, backups and push notifications.
 
 use stentor_admin::AdminContext;
+use stentor_admin::backups::BackupStatus;
 use stentor_admin::monitor::{AlertSubject, HealthAlert};
 use stentor_http::{Metric, MetricKind};
 
@@ -17,6 +18,26 @@ pub(super) async fn alert_metric(context: &AdminContext) -> Metric {
     }
     let help = "Problems that need attention, as `stentor status` lists them";
     Metric { name: "stentor_health_alerts", help, kind: MetricKind::Gauge, samples }
+}
+
+/// The state of the scheduled backups. A server that makes none has no such metrics.
+pub(super) fn backup_metrics(context: &AdminContext) -> Vec<Metric> {
+    let Some(status) = BackupStatus::collect(context) else { return Vec::new() };
+    let help = "Whether the backup that is due has failed, or is late";
+    let mut metrics =
+        vec![Metric::gauge("stentor_backup_overdue", help, f64::from(u8::from(status.is_overdue)))];
+    if let Some(seconds) = status.age_seconds {
+        metrics.push(Metric::gauge(
+            "stentor_backup_age_seconds",
+            "The age of the last good backup",
+            seconds as f64,
+        ));
+    }
+    if let Some(bytes) = status.free_bytes {
+        let help = "The disk space that backups may still use";
+        metrics.push(Metric::gauge("stentor_backup_free_bytes", help, bytes as f64));
+    }
+    metrics
 }
 
 /// The calls to push services. Without a push app, there is no such metric.

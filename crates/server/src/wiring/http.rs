@@ -113,6 +113,7 @@ impl ReadyState {
         metrics.extend(super::webhooks::metrics(&context.webhooks));
         metrics.extend(super::scripts::metrics(&administration.hosts()));
         metrics.extend(super::health::push_metric(context));
+        metrics.extend(super::health::backup_metrics(context));
         metrics.push(super::health::alert_metric(context).await);
         metrics.push(super::federation::metric(context.federation.as_deref()));
         metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));

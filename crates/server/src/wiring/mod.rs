@@ -36,7 +36,7 @@ pub(crate) use admin::{SETTING as ADMIN_SETTING, accept_admin};
 pub(crate) use catalog::{hosts_with, read_catalog};
 pub(crate) use certificates::{check_certificates, warn_of_certificates};
 pub(crate) use cluster::{
-    StartupState, drain_member, leave_cluster, reexec, reload_member_keys, startup_state,
+    StartupState, drain_member, leave_cluster, record_orderly_stop, reexec, reload_member_keys, startup_state,
 };
 pub(crate) use components::{ComponentSecretFiles, accept_components};
 pub(crate) use database::{SharedDatabase, database_settings};

@@ -33,6 +33,7 @@ fn each_page_needs_a_login_and_its_role() {
         ("servers", [200, 403]),
         ("sessions", [200, 200]),
         ("space", [200, 200]),
+        ("backups", [200, 403]),
         ("settings", [403, 403]),
         ("accounts?q=jul", [200, 200]),
         ("accounts?q=jul&domain=example.org", [200, 403]),

@@ -11,10 +11,10 @@ use sha1::{Digest, Sha1};
 use stentor_testkit::program::{ServerProcess, initialised, stentor};
 
 /// The connection of a component, and the text that was received but not read yet.
-struct RawComponent(TcpStream, String);
+pub(crate) struct RawComponent(TcpStream, String);
 
 impl RawComponent {
-    fn connect(address: &str, domain: &str) -> Self {
+    pub(crate) fn connect(address: &str, domain: &str) -> Self {
         let stream = TcpStream::connect(address).expect("it listens");
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set");
         let mut component = Self(stream, String::new());

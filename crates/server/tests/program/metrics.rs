@@ -140,8 +140,9 @@ fn metrics_do_not_name_users() {
     ] {
         assert!(metrics.lines().any(|found| found == line), "{line} in {metrics}");
     }
-    // This server has no cluster, login provider, push app, script, uploads or webhook.
+    // This server has no backups, cluster, login provider, push app, script, uploads or webhook.
     let documented = documented(&[
+        "stentor_backup_",
         "stentor_cluster_",
         "stentor_ldap_",
         "stentor_provider_",

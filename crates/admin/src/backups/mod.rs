@@ -1,0 +1,25 @@
+//! The backups that the server makes by itself: on a schedule, and when an administrator asks for one.
+//!
+//! A backup is a folder. `manifest.rs` describes its content, `writer.rs` makes one, and `uploads.rs` saves and restores
+//! the uploaded files. The folders are the only record of which backups exist, so a restored store cannot be wrong about
+//! them.
+//!
+//! # Guarantees
+//!
+//! - A backup gets its name only after it is on disk and was read again. It loses the name before it is deleted.
+//! - An old backup is deleted only after a newer one has got its name.
+//! - Only backups with this server's id are listed and deleted. So an empty replacement server cannot push out the
+//!   backups from which it is about to be restored.
+//! - The free space is measured before each write (`space.rs`). No estimate is trusted.
+
+mod health;
+mod manifest;
+mod schedule;
+mod space;
+mod uploads;
+mod writer;
+
+pub use health::BackupStatus;
+pub(crate) use health::HEALTH;
+pub use manifest::{BackupFolder, BackupManifest};
+pub use schedule::BackupScheduler;

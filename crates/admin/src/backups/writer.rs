@@ -1,0 +1,157 @@
+//! Makes one backup, and deletes those that it replaces. Everything here blocks.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use stentor_files::{create_folder, sync_folder, sync_name};
+use stentor_store::{Store, StoreExportError};
+
+use super::manifest::{self, BackupFolder, BackupManifest, MANIFEST_FILE, STORE_FILE, VERSION, error_at};
+use super::space::{GuardedFile, WriteGuard};
+use super::uploads;
+use crate::AdminContext;
+
+/// The source and the destination of a backup.
+pub(super) struct BackupWriter {
+    pub(super) store: Store,
+    /// The folder of uploaded files. `None` if they are in a bucket.
+    pub(super) uploads: Option<PathBuf>,
+    /// The folder that holds all backups.
+    pub(super) folder: PathBuf,
+    /// The id of this server.
+    pub(super) server: String,
+    pub(super) is_scheduled: bool,
+}
+
+impl BackupWriter {
+    /// Writes and verifies a backup. After an error, nothing of it is left.
+    pub(super) fn write(&self, guard: WriteGuard<'_>) -> io::Result<BackupFolder> {
+        create_folder(&self.folder, 0o700).map_err(error_at(&self.folder))?;
+        let draft = self.draft();
+        manifest::discard_draft(&draft)?;
+        let written = self.write_draft(&draft, guard).and_then(|backup| self.publish(backup));
+        if written.is_err() {
+            // The first error matters more. The next backup tries again.
+            let _ = manifest::discard_draft(&draft);
+        }
+        written
+    }
+
+    /// Deletes the oldest backups, so that `keep_count` are left. `newest` stays, even if the clock was set back.
+    pub(super) fn delete_replaced(&self, newest: &BackupFolder, keep_count: u64) -> io::Result<()> {
+        if newest.manifest.has_damage {
+            // Only the older backups have the rows that were lost.
+            return Ok(());
+        }
+        let mut older = manifest::list(&self.folder, &self.server)?;
+        older.retain(|backup| backup.manifest.name != newest.manifest.name);
+        for backup in older.iter().skip(keep_count.saturating_sub(1) as usize) {
+            manifest::delete(backup, &self.draft())?;
+        }
+        Ok(())
+    }
+
+    fn draft(&self) -> PathBuf {
+        manifest::draft_path(&self.folder, &self.server)
+    }
+
+    fn write_draft(&self, draft: &Path, guard: WriteGuard<'_>) -> io::Result<BackupFolder> {
+        guard(0)?;
+        create_folder(draft, 0o700).map_err(error_at(&self.folder))?;
+        let time = AdminContext::now();
+        // Damaged blocks are set aside, so that all others can be read.
+        let damage = self.store.repair().map_err(io::Error::other)?;
+        let mut store_file = GuardedFile::create(&draft.join(STORE_FILE), guard)?;
+        let export = self.store.export(&mut store_file).map_err(|error| match error {
+            StoreExportError::Write(error) => error,
+            error => io::Error::other(error),
+        })?;
+        let store_bytes = store_file.finish()?;
+        // The files come second, so that each file to which a saved message links is saved too.
+        let previous = manifest::list(&self.folder, &self.server)?.into_iter().next();
+        let previous = previous.as_ref().map(|backup| backup.path.as_path());
+        let saved = uploads::save(self.uploads.as_deref(), draft, previous, guard)?;
+        let manifest = BackupManifest {
+            v: VERSION,
+            server: self.server.clone(),
+            name: self.unused_name(time),
+            time,
+            is_scheduled: self.is_scheduled,
+            has_damage: !damage.is_empty(),
+            rows: export.rows,
+            store_bytes,
+            files: saved.files,
+            file_bytes: saved.bytes,
+            list_sha256: saved.list_sha256,
+        };
+        let backup = BackupFolder { path: draft.to_owned(), manifest };
+        backup.verify()?;
+        let mut manifest_file = GuardedFile::create(&draft.join(MANIFEST_FILE), guard)?;
+        manifest_file.write_all(&serde_json::to_vec_pretty(&backup.manifest)?)?;
+        manifest_file.finish()?;
+        sync_folder(draft)?;
+        BackupFolder::open(draft)
+    }
+
+    /// Gives a verified backup its name.
+    fn publish(&self, backup: BackupFolder) -> io::Result<BackupFolder> {
+        let path = self.folder.join(&backup.manifest.name);
+        fs::rename(&backup.path, &path).and_then(|()| sync_name(&path)).map_err(error_at(&path))?;
+        Ok(BackupFolder { path, ..backup })
+    }
+
+    /// A name such as `stentor-2030-01-31T020000Z`. It has no colons, which some file systems and `scp` do not take.
+    fn unused_name(&self, time: u64) -> String {
+        let base = format!("stentor-{}", AdminContext::timestamp(time).replace(':', ""));
+        let mut name = base.clone();
+        let mut number = 1;
+        while self.folder.join(&name).symlink_metadata().is_ok() {
+            number += 1;
+            name = format!("{base}-{number}");
+        }
+        name
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use stentor_store::{StorageEngine, StoreConfig};
+
+    use super::*;
+
+    /// Whichever write is the first that does not fit, the earlier backup is all that remains.
+    #[test]
+    fn backup_that_runs_out_of_space_leaves_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        let uploads = root.path().join("uploads");
+        fs::create_dir_all(uploads.join("files")).unwrap();
+        let writer = BackupWriter {
+            store: Store::open(&StoreConfig::new(StorageEngine::Memory, root.path().join("store"))).unwrap(),
+            uploads: Some(uploads.clone()),
+            folder: root.path().join("backups"),
+            server: "a".to_owned(),
+            is_scheduled: true,
+        };
+        let first = writer.write(&|_| Ok(())).unwrap();
+        fs::write(uploads.join("files/new"), vec![7; 200_000]).unwrap();
+        for allowed_writes in 0.. {
+            let writes = Cell::new(0);
+            let guard = |_| {
+                writes.set(writes.get() + 1);
+                if writes.get() > allowed_writes { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+            };
+            let Err(error) = writer.write(&guard) else {
+                assert!(allowed_writes > 10, "each chunk asks the guard");
+                break;
+            };
+            assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+            let left: Vec<_> =
+                fs::read_dir(&writer.folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+            assert_eq!(left, std::slice::from_ref(&first.path));
+        }
+        writer.store.close();
+    }
+}
