@@ -7,6 +7,7 @@ mod password;
 mod room_values;
 mod time;
 mod typed_address;
+mod username;
 
 pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
 pub use file::TextFile;
@@ -16,6 +17,7 @@ pub use room_values::RoomValues;
 pub use time::TimeInput;
 pub(crate) use typed_address::TypedAddress;
 pub use typed_address::exact_address;
+pub use username::username_for;
 
 /// Makes a type a string in JSON, by its `FromStr` and `Display`. `$schema` is its name in the API's description,
 /// which generated clients use. The schema also has the given `format` and example.
