@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::limits::{INPUT_VALUES_MAX, TABLE_ROWS_MAX};
-use crate::operations::account_sheet::AccountSheet;
+use crate::operations::account_sheet::{AccountSheet, SheetKind};
 use crate::{OPERATIONS, json};
 
 /// An accepted API body is flat and within the limit. Each operation accepts it, or returns an error.
@@ -24,8 +24,10 @@ pub fn body(bytes: &[u8]) {
 /// The rows of a table are within the limit, and each has a line of the file to itself.
 pub fn table(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    let Ok(AccountSheet { rows, .. }) = AccountSheet::parse(&text) else { return };
     let lines = 1 + text.matches(['\r', '\n']).count() as u64;
-    assert!(rows.len() <= TABLE_ROWS_MAX && rows.is_sorted_by(|one, next| one.line < next.line));
-    assert!(rows.iter().all(|row| (2..=lines).contains(&row.line)));
+    for kind in [SheetKind::Accounts, SheetKind::People] {
+        let Ok(AccountSheet { rows, .. }) = AccountSheet::parse(&text, kind) else { continue };
+        assert!(rows.len() <= TABLE_ROWS_MAX && rows.is_sorted_by(|one, next| one.line < next.line));
+        assert!(rows.iter().all(|row| (2..=lines).contains(&row.line)));
+    }
 }

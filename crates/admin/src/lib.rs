@@ -59,6 +59,7 @@ mod rate_limits;
 mod recovery_codes;
 pub mod second_factor;
 pub mod socket;
+pub mod spreadsheet;
 mod submit;
 mod target;
 mod tokens;
@@ -76,7 +77,6 @@ pub use operation::{
     Done, LastEntryCursor, Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage,
 };
 pub use operations::OPERATIONS;
-pub use operations::account_sheet::FORMULA_PREFIXES;
 pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entity_core::account_model::status::SelfRemovalError;
 pub use stentor_jobs::{ControlError, ControlErrorKind};

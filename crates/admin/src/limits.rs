@@ -42,6 +42,9 @@ pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
 /// Groups of one invitation.
 pub const INVITATION_GROUPS_MAX: usize = 50;
 
+/// Characters of an invitation's note.
+pub const INVITATION_NOTE_CHARS_MAX: usize = 200;
+
 /// Bytes of messages at which a page of an archive ends. One stanza has at most 256 KiB, unless `stanza_bytes_max` is
 /// greater.
 pub const ARCHIVE_PAGE_BYTES: usize = 1 << 20;
@@ -152,6 +155,16 @@ pub const CONCURRENT_NAME_CHANGES_MAX: usize = 32;
 
 /// Groups of a domain among which a table's group is looked up by its name.
 pub const TABLE_GROUPS_MAX: usize = 10_000;
+
+/// Parts of an existing group's name, between commas or semicolons, up to which a table's cell can have that name.
+pub const GROUP_NAME_PARTS_MAX: usize = 8;
+
+/// Accounts of a domain, and rows of a file, up to which a spreadsheet can be the list of people. The list is held in
+/// memory, and a preview of ordinary names fits into one reply.
+pub const SHEET_PEOPLE_MAX: usize = 20_000;
+
+/// Invitations, names or accounts that the import of a list of people changes at a time. Their writes share commits.
+pub const CONCURRENT_SHEET_CHANGES_MAX: usize = 32;
 
 /// Bad rows of a table of accounts that are reported individually.
 pub const BAD_ROWS_MAX: usize = 1_000;

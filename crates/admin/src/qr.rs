@@ -46,13 +46,16 @@ pub fn svg(text: &str) -> String {
     let width = rows.len();
     let mut path = String::new();
     for (y, row) in rows.iter().enumerate() {
-        for (x, _) in row.iter().enumerate().filter(|(_, is_dark)| **is_dark) {
-            let _ = write!(path, "M{x} {y}h1v1h-1z");
+        // One stroke for each run of dark modules keeps a page with a thousand codes small.
+        let _ = write!(path, "M0 {y}.5");
+        for run in row.chunk_by(|one, next| one == next) {
+            let length = run.len();
+            let _ = if run.contains(&true) { write!(path, "h{length}") } else { write!(path, "m{length} 0") };
         }
     }
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {width}\" role=\"img\" aria-label=\"QR code\">\
-         <path d=\"{path}\"/></svg>"
+         <path stroke=\"#000\" d=\"{path}\"/></svg>"
     )
 }
 
@@ -66,7 +69,7 @@ mod tests {
         let first: Vec<char> = lines[1].chars().collect();
         // Two light modules, seven dark ones above, of which the second row has a light middle.
         assert_eq!(first[..10].iter().collect::<String>(), "██ ▄▄▄▄▄ █");
-        assert!(svg("xmpp:example.org").contains("M2 2h1v1h-1z"));
+        assert!(svg("xmpp:example.org").contains("M0 2.5m2 0h7m"));
         assert_eq!(svg(&"x".repeat(10_000)), "");
     }
 }

@@ -1,4 +1,5 @@
-//! Downloads: an account's data, and a whole list as CSV. A list is sent page by page, so its size does not matter.
+//! Downloads: an account's data, the list of people, and any other list as CSV. The latter is sent page by page, so its
+//! size does not matter.
 
 use std::io;
 
@@ -7,19 +8,16 @@ use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use stentor_admin::operations::user_export::{self, AccountExport};
-use stentor_admin::operations::{profiles, user_list};
+use stentor_admin::operations::{profiles, sheet, user_list};
+use stentor_admin::spreadsheet::{BYTE_ORDER_MARK, csv_lines};
 use stentor_admin::{
-    ControlError, FORMULA_PREFIXES, Operation, OperationEffect, OperationEntry, OperationMetadata,
-    OperationResult,
+    ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata, OperationResult,
 };
 
 use crate::generic_output::{at, keys, plain, resume_cursor};
 use crate::people;
-use crate::request::{ConsoleRequest, parse_required};
+use crate::request::{ConsoleRequest, parse_optional, parse_required};
 use crate::view::address;
-
-/// Without it, Excel does not read the file as UTF-8.
-const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// The column for people's names in the list of accounts. `user.list` leaves it empty, so the export fills it.
 const NAME_COLUMN: &str = "name";
@@ -48,6 +46,14 @@ pub(crate) async fn account(request: &ConsoleRequest, jid: &str) -> OperationRes
     Ok(download("account.xml", "application/xml").body(xml))
 }
 
+/// The list of a domain's people, to edit in a spreadsheet.
+pub(crate) async fn people_sheet(request: &ConsoleRequest) -> OperationResult<HttpResponse> {
+    request.caller.require_role(&sheet::Export::METADATA)?;
+    let export =
+        request.call(&sheet::Export { host: parse_optional("host", request.parameter("host"))? }).await?;
+    Ok(download("people.csv", "text/csv; charset=utf-8").body(export.csv))
+}
+
 /// Streams the entries of a list operation as CSV. The query string holds its input. If a later page fails, the
 /// connection is aborted, so that the browser does not treat the file as complete.
 pub(crate) async fn csv(
@@ -64,7 +70,7 @@ pub(crate) async fn csv(
     if is_account_list(entry) && !request.may_call(&profiles::List::METADATA) {
         columns.retain(|column| column != NAME_COLUMN);
     }
-    let head = [BYTE_ORDER_MARK.as_bytes(), &lines([columns.clone()])?].concat();
+    let head = BYTE_ORDER_MARK.to_owned() + &csv_lines([columns.clone()])?;
     let export = CsvExport { request: request.clone(), entry, columns };
     let (first, after) = export.page(None).await?;
     let others = stream::try_unfold((export, after), async |(export, after): (CsvExport, Option<String>)| {
@@ -103,7 +109,7 @@ struct CsvExport {
 
 impl CsvExport {
     /// Returns the CSV lines of one page, and the cursor of the next.
-    async fn page(&self, after: Option<String>) -> OperationResult<(Vec<u8>, Option<String>)> {
+    async fn page(&self, after: Option<String>) -> OperationResult<(String, Option<String>)> {
         let mut form = self.request.query.0.clone();
         form.extend(after.map(|after| ("after".to_owned(), after)));
         let mut output =
@@ -111,37 +117,8 @@ impl CsvExport {
         if is_account_list(self.entry) {
             add_names(&self.request, &mut output).await?;
         }
-        let row =
-            |entry: &Value| self.columns.iter().map(|key| escape_formula(plain(at(entry, &[key])))).collect();
+        let row = |entry: &Value| self.columns.iter().map(|key| plain(at(entry, &[key]))).collect();
         let rows = at(&output, &["entries"]).as_array().into_iter().flatten().map(row);
-        Ok((lines(rows)?, resume_cursor(self.entry, &output)))
-    }
-}
-
-/// Writes rows as CSV. Each cell is quoted, so that no spreadsheet splits it at a semicolon.
-fn lines(rows: impl IntoIterator<Item = Vec<String>>) -> OperationResult<Vec<u8>> {
-    let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::Always).from_writer(Vec::new());
-    for row in rows {
-        writer.write_record(row).map_err(ControlError::unexpected)?;
-    }
-    writer.into_inner().map_err(ControlError::unexpected)
-}
-
-/// Puts an apostrophe before a text that a spreadsheet would take for a formula.
-fn escape_formula(cell: String) -> String {
-    let is_formula = cell.trim_start().starts_with(FORMULA_PREFIXES);
-    if is_formula { format!("'{cell}") } else { cell }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn formulas_stay_text() {
-        let cells =
-            ["=1+1", "\t@SUM(A1)", "+49", "a;=1", "\"b\"\n"].map(|cell| escape_formula(cell.to_owned()));
-        let written = String::from_utf8(lines([cells.into()]).unwrap()).unwrap();
-        assert_eq!(written, "\"'=1+1\",\"'\t@SUM(A1)\",\"'+49\",\"a;=1\",\"\"\"b\"\"\n\"\n");
+        Ok((csv_lines(rows)?, resume_cursor(self.entry, &output)))
     }
 }

@@ -6,7 +6,7 @@ use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
 use data_encoding::BASE64URL_NOPAD;
 use stentor_admin::listener::TransportSecurity;
-use stentor_admin::operations::user_export;
+use stentor_admin::operations::{sheet, user_export};
 use stentor_admin::{
     AdminContext, Caller, ControlError, Operation, OperationEntry, OperationResult, read_body,
 };
@@ -101,6 +101,7 @@ async fn show(console_request: &ConsoleRequest, request: &HttpRequest) -> Operat
             _ if name == user_export::Export::METADATA.name => {
                 export::account(console_request, console_request.parameter("jid")).await
             }
+            _ if name == sheet::Export::METADATA.name => export::people_sheet(console_request).await,
             _ => export::csv(console_request, OperationEntry::find(name)?).await,
         };
     }

@@ -1,8 +1,9 @@
-//! Requests to the account in whose name an invitation was issued.
+//! Requests to the account in whose name an invitation was issued, and to the account that it has created.
 
 use crate::RuntimeHandle;
 use stentor_engine::{CommandReply, EntityKey};
 use stentor_entity_core::account_model::invitations::invitation_id;
+use stentor_entity_core::account_model::profile::naming_commands;
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, parse_response};
 use stentor_xmpp::BareJid;
 
@@ -19,6 +20,17 @@ impl RuntimeHandle {
             }
             _ => None,
         }
+    }
+
+    /// Gives a new account the name in its invitation. Returns false if that has failed.
+    pub async fn name_new_account(&self, account: &BareJid, name: &str) -> bool {
+        for command in naming_commands(account, name) {
+            let reply = self.request(EntityKey::User(account.clone()), command).await;
+            if !matches!(reply, Some(CommandReply::Response(response)) if !response.is_error()) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Makes an account forget the token of an invitation in its name. Returns false if that has failed.

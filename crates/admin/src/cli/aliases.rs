@@ -49,6 +49,7 @@ pub const EXAMPLES: &[&str] = &[
     "room create lounge@rooms.example.org --owner juliet@example.org",
     "s2s check example.net",
     "session kick juliet@example.org/phone",
+    "sheet import people.csv --disable-missing",
     "space files --limit 10",
     "token create backend --role administer",
     "trace juliet@example.org romeo@example.org",

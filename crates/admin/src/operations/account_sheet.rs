@@ -10,23 +10,16 @@ use std::io::Read as _;
 use csv::{ByteRecord, ReaderBuilder, StringRecord};
 
 use crate::limits::{TABLE_ROW_BYTES_MAX, TABLE_ROWS_MAX};
+use crate::spreadsheet::{is_blank, is_formula_error, unescape_formula};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Rows in which the header is looked for.
 const TITLE_ROWS_MAX: usize = 50;
 /// The names of the columns, in lower case and without separators. Of several that a file has, the first counts.
-const NAME_COLUMNS: &[&str] = &[
-    "jid",
-    "xmppaddress",
-    "jabberid",
-    "account",
-    "username",
-    "login",
-    "user",
-    "localpart",
-    "address",
-    "name",
-];
+const NAME_COLUMNS: &[&str] =
+    &["jid", "xmppaddress", "jabberid", "account", "username", "login", "user", "localpart"];
+/// Further columns that can hold the accounts. In a list of people, they have other meanings.
+const AMBIGUOUS_NAME_COLUMNS: &[&str] = &["address", "name"];
 const PASSWORD_COLUMNS: &[&str] = &["password", "passphrase", "passwd"];
 const DOMAIN_COLUMNS: &[&str] = &["domain", "host"];
 /// `name` holds the person's name only if another column holds the account.
@@ -34,6 +27,8 @@ const FULL_NAME_COLUMNS: &[&str] = &["displayname", "fullname", "realname", "nam
 const GIVEN_NAME_COLUMNS: &[&str] = &["firstname", "givenname"];
 const FAMILY_NAME_COLUMNS: &[&str] = &["lastname", "surname", "familyname"];
 const GROUP_COLUMNS: &[&str] = &["groups", "group"];
+/// The characters between the groups in one cell.
+pub(super) const GROUP_SEPARATORS: [char; 4] = [',', ';', '|', '\n'];
 /// Ignored columns that are named, and the characters of each name.
 const IGNORED_MAX: usize = 40;
 
@@ -41,8 +36,18 @@ const IGNORED_MAX: usize = 40;
 const NO_HEADER: &str =
     "the file has no header: add a first row with the columns jid (or username) and password";
 
-/// The characters with which a spreadsheet's formula can begin. Exports put an apostrophe before such a cell.
-pub const FORMULA_PREFIXES: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+/// The error for a list of people without the columns that it needs.
+const NO_PEOPLE_HEADER: &str =
+    "the file has no header: add a first row with the columns Name or Username, and Groups";
+
+/// The purpose of a table, which decides how its header and its empty cells are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SheetKind {
+    /// Accounts to create, for `user bulk`. Each row names its account.
+    Accounts,
+    /// The list of people, for `sheet import`. A row may have only the person's name.
+    People,
+}
 
 /// The rows of a table.
 pub(crate) struct AccountSheet {
@@ -51,6 +56,8 @@ pub(crate) struct AccountSheet {
     pub(super) account_column: String,
     /// True if it has a column for passwords.
     pub(super) has_passwords: bool,
+    /// True if it has a column for groups.
+    pub(super) has_groups: bool,
     /// The names of the columns that are not used.
     pub(super) ignored: Vec<String>,
 }
@@ -59,25 +66,26 @@ pub(crate) struct AccountSheet {
 pub(crate) struct SheetRow {
     /// Its first line in the file, from 1.
     pub(crate) line: u64,
-    /// An address, or only its localpart.
+    /// An address, or only its localpart. Empty if the row has none.
     pub(super) name: String,
     pub(super) domain: Option<String>,
     /// Empty if it has none.
     pub(super) password: String,
     /// The person's name. Empty if the row has none.
     pub(super) full_name: String,
-    /// The names, ids or addresses of the person's groups.
-    pub(super) groups: Vec<String>,
+    /// The names, ids or addresses of the person's groups, with [`GROUP_SEPARATORS`] between them. Empty if it has none.
+    pub(super) groups: String,
     /// Why its cells cannot be trusted.
     pub(super) problem: Option<String>,
 }
 
 /// The header, and the indexes of its columns. The cost of a row does not depend on the header's width.
 struct SheetHeader {
+    kind: SheetKind,
     cells: StringRecord,
     /// The cells, as [`normalize_name`] makes them.
     names: Vec<String>,
-    name: usize,
+    name: Option<usize>,
     password: Option<usize>,
     domain: Option<usize>,
     /// The column of the person's name, or those of the given name and the family name.
@@ -91,14 +99,6 @@ struct SheetHeader {
 
 fn normalize_name(cell: &str) -> String {
     cell.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-}
-
-/// Removes the apostrophe that an export has put before a text that looks like a formula.
-fn unescape_formula(cell: &str) -> &str {
-    match cell.strip_prefix('\'') {
-        Some(text) if text.trim_start().starts_with(FORMULA_PREFIXES) => text,
-        _ => cell,
-    }
 }
 
 /// The records of a text, each with its own part of the text. A part above the limit of a row may be cut, and the last.
@@ -122,7 +122,7 @@ fn records(text: &str, delimiter: u8) -> impl Iterator<Item = (StringRecord, &st
 
 impl AccountSheet {
     /// Reads a table. The error says what the file lacks, or which limit it is above.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, kind: SheetKind) -> Result<Self, String> {
         let text = text
             .trim_start_matches('\u{feff}')
             .trim_end_matches('\u{1a}')
@@ -131,14 +131,18 @@ impl AccountSheet {
         let headers = DELIMITERS.into_iter().flat_map(|delimiter| {
             let titles = records(&text, delimiter).take(TITLE_ROWS_MAX).enumerate();
             titles.filter_map(move |(row_index, (cells, _))| {
-                Some((row_index, delimiter, SheetHeader::parse(cells)?))
+                Some((row_index, delimiter, SheetHeader::parse(cells, kind)?))
             })
         });
         // A title such as "User" looks like a header without passwords.
         let found = headers.min_by_key(|(row_index, _, header)| {
-            (header.password.is_none(), *row_index, Reverse(header.cells.len()))
+            let is_single = kind == SheetKind::People && header.used_columns().len() == 1;
+            (header.password.is_none(), is_single, *row_index, Reverse(header.cells.len()))
         });
-        let (row_index, delimiter, header) = found.ok_or(NO_HEADER)?;
+        let (row_index, delimiter, header) = found.ok_or(match kind {
+            SheetKind::Accounts => NO_HEADER,
+            SheetKind::People => NO_PEOPLE_HEADER,
+        })?;
         let mut rows = Vec::new();
         let mut line = 1;
         for (number, (cells, raw)) in records(&text, delimiter).enumerate() {
@@ -158,28 +162,42 @@ impl AccountSheet {
                 return Err(format!("the file has more than {TABLE_ROWS_MAX} rows: split it"));
             }
         }
-        let account_column = header.names.get(header.name).cloned().unwrap_or_default();
+        let account_column = header.name.and_then(|at| header.names.get(at)).cloned().unwrap_or_default();
         Ok(Self {
             rows,
             account_column,
             has_passwords: header.password.is_some(),
+            has_groups: header.groups.is_some(),
             ignored: header.ignored_columns()?,
         })
     }
 }
 
 impl SheetHeader {
-    fn parse(cells: StringRecord) -> Option<Self> {
+    fn parse(cells: StringRecord, kind: SheetKind) -> Option<Self> {
         let names: Vec<String> = cells.iter().map(normalize_name).collect();
         let find =
             |known: &[&str]| known.iter().find_map(|known| names.iter().position(|name| name == known));
         let named = cells.iter().enumerate().filter(|(_, cell)| !cell.trim().is_empty());
-        let name = find(NAME_COLUMNS)?;
-        let full_name = match find(FULL_NAME_COLUMNS) {
-            Some(column) if column != name => vec![column],
-            _ => [GIVEN_NAME_COLUMNS, FAMILY_NAME_COLUMNS].into_iter().filter_map(find).collect(),
+        let name = match kind {
+            SheetKind::Accounts => Some(find(NAME_COLUMNS).or_else(|| find(AMBIGUOUS_NAME_COLUMNS))?),
+            SheetKind::People => find(NAME_COLUMNS),
         };
+        let whole = find(FULL_NAME_COLUMNS).filter(|column| Some(*column) != name);
+        // Beside only one of the two parts, a plain "name" is the other part.
+        let is_plain = whole.is_some() && whole == find(&["name"]);
+        let full_name = match (whole, find(GIVEN_NAME_COLUMNS), find(FAMILY_NAME_COLUMNS)) {
+            (Some(family), Some(given), None) | (Some(given), None, Some(family)) if is_plain => {
+                vec![given, family]
+            }
+            (Some(whole), _, _) => vec![whole],
+            (None, given, family) => given.into_iter().chain(family).collect(),
+        };
+        if name.is_none() && full_name.is_empty() {
+            return None;
+        }
         Some(Self {
+            kind,
             name,
             full_name,
             groups: find(GROUP_COLUMNS),
@@ -192,10 +210,22 @@ impl SheetHeader {
         })
     }
 
+    fn used_columns(&self) -> Vec<usize> {
+        let single = [self.name, self.password, self.domain, self.groups].into_iter().flatten();
+        single.chain(self.full_name.iter().copied()).collect()
+    }
+
+    /// The columns by which a repeated header is recognised.
+    fn key_columns(&self) -> Vec<usize> {
+        match self.kind {
+            SheetKind::Accounts => self.name.into_iter().chain(self.password).collect(),
+            SheetKind::People => self.used_columns(),
+        }
+    }
+
     /// The other columns. None may have the name of one that is used.
     fn ignored_columns(&self) -> Result<Vec<String>, String> {
-        let single = [Some(self.name), self.password, self.domain, self.groups].into_iter().flatten();
-        let used: Vec<usize> = single.chain(self.full_name.iter().copied()).collect();
+        let used = self.used_columns();
         let names: Vec<&String> = used.iter().filter_map(|at| self.names.get(*at)).collect();
         let others =
             self.cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && !cell.trim().is_empty());
@@ -213,15 +243,45 @@ impl SheetHeader {
     /// True for an empty row, and for the header that comes again where two files were joined.
     fn is_filler(&self, cells: &StringRecord) -> bool {
         let is_identical = |at| cells.get(at).map(str::trim) == self.cells.get(at).map(str::trim);
+        let keys = self.key_columns();
         cells.iter().all(|cell| cell.trim().is_empty())
-            || is_identical(self.name) && self.password.is_some_and(is_identical)
+            || keys.len() > 1 && keys.into_iter().all(is_identical)
+    }
+
+    /// Describes the first cell with a formula's error. An account to create does not depend on the unused columns.
+    fn find_formula_error(&self, cells: &StringRecord) -> Option<String> {
+        let used = self.used_columns();
+        for (at, cell) in cells.iter().enumerate() {
+            if self.kind == SheetKind::Accounts && !used.contains(&at) {
+                continue;
+            }
+            let error = if Some(at) == self.groups {
+                cell.split(GROUP_SEPARATORS).map(str::trim).find(|part| is_formula_error(part))
+            } else {
+                Some(cell.trim()).filter(|cell| is_formula_error(cell))
+            };
+            if let Some(error) = error {
+                let column = self.cells.get(at).unwrap_or_default().trim();
+                // A cell in the column of passwords is never quoted.
+                let error = if Some(at) == self.password { "of a formula" } else { error };
+                return Some(format!(
+                    "the column \"{column:.IGNORED_MAX$}\" has the spreadsheet's error {error:.IGNORED_MAX$}: \
+                     correct the formula, or type the value"
+                ));
+            }
+        }
+        None
     }
 
     fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str) -> SheetRow {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
-        let name = unescape_formula(cell(self.name).trim());
-        let written = self.password.map_or("", cell);
+        let optional = |column: Option<usize>| match column.map_or("", cell) {
+            text if self.kind == SheetKind::People && is_blank(text) => "",
+            text => text,
+        };
+        let name = unescape_formula(optional(self.name).trim());
+        let written = optional(self.password);
         let password = if self.is_padded && !written.contains('"') { written.trim() } else { written };
         let further = raw.matches('\n').count() as u64;
         let problem = match () {
@@ -229,8 +289,7 @@ impl SheetHeader {
                 Some(format!("a quote is not closed, so the row continues to line {}", line + further))
             }
             () if cells.iter().skip(self.columns).any(|cell| !cell.trim().is_empty()) => Some(
-                "the row has more cells than the header: if the password contains the separator, \
-                     put it in quotes"
+                "the row has more cells than the header: if a cell contains the separator, put it in quotes"
                     .to_owned(),
             ),
             () if !raw.contains(written) && !raw.contains(&written.replace('"', "\"\"")) => Some(
@@ -241,29 +300,44 @@ impl SheetHeader {
             () if password.trim().len() < password.len() => {
                 Some("the password begins or ends with a space".to_owned())
             }
-            () if self.is_duplicate(cells, self.name)
-                && self.password.is_none_or(|at| self.is_duplicate(cells, at)) =>
-            {
-                Some(
-                    "the row looks like a repeated header; if it is an account, create that account \
+            () if self.key_columns().into_iter().all(|at| self.is_duplicate(cells, at)) => Some(
+                "the row looks like a repeated header; if it is an account, create that account \
                          separately"
-                        .to_owned(),
-                )
-            }
-            () => detect_corruption("name", name).or_else(|| detect_corruption("password", password)),
+                    .to_owned(),
+            ),
+            () => detect_corruption("name", name)
+                .or_else(|| detect_corruption("password", password))
+                .or_else(|| self.find_formula_error(cells)),
         };
-        let name_parts: Vec<&str> =
-            self.full_name.iter().flat_map(|at| unescape_formula(cell(*at)).split_whitespace()).collect();
-        let groups = self.groups.map_or("", cell).split([',', ';', '|', '\n']).map(str::trim);
+        let name_parts: Vec<&str> = self.full_name.iter().map(|at| unescape_formula(cell(*at))).collect();
+        let groups = unescape_formula(self.groups.map_or("", cell).trim());
         SheetRow {
             line,
             name: name.to_owned(),
             domain,
             password: password.to_owned(),
-            full_name: name_parts.join(" "),
-            groups: groups.filter(|group| !group.is_empty()).map(str::to_owned).collect(),
+            full_name: join_name(&name_parts),
+            groups: if groups.split(GROUP_SEPARATORS).all(is_blank) {
+                String::new()
+            } else {
+                groups.to_owned()
+            },
             problem,
         }
+    }
+}
+
+/// A person's name from its cells. If one of two has the whole name, such as `Ann Lee` beside `Ann`, it stands alone.
+fn join_name(cells: &[&str]) -> String {
+    let filled = cells.iter().filter(|cell| !is_blank(cell));
+    let parts: Vec<Vec<&str>> = filled.map(|cell| cell.split_whitespace().collect()).collect();
+    let includes = |whole: &[&str], part: &[&str]| {
+        whole.len() > part.len() && (whole.starts_with(part) || whole.ends_with(part))
+    };
+    match parts.as_slice() {
+        [whole, part] if includes(whole, part) => whole.join(" "),
+        [part, whole] if includes(whole, part) => whole.join(" "),
+        _ => parts.concat().join(" "),
     }
 }
 
@@ -279,24 +353,6 @@ fn detect_corruption(column: &str, cell: &str) -> Option<String> {
     Some(format!("the spreadsheet has turned the {column} into a {result}: format the column as text"))
 }
 
-/// True for the text that a spreadsheet saves in place of a formula that fails, in any language: `#NAME?`, `#¿NOMBRE?`,
-/// `#ЗНАЧ!`, `#DIV/0!`, `#N/A`, or LibreOffice's `Err:508`.
-fn is_formula_error(cell: &str) -> bool {
-    /// The errors that end without a punctuation mark: "not available" in English, German, Dutch and others.
-    const NOT_AVAILABLE: [&str; 7] = ["#N/A", "#NV", "#N/B", "#N/D", "#Н/Д", "#I/T", "#YOK"];
-    if let Some((word, code)) = cell.split_once(':') {
-        return ["Err", "Fehler", "Erreur", "Errore", "Erro", "Fout", "Ошибка"].contains(&word.trim_end())
-            && code.len() == 3
-            && code.starts_with('5')
-            && code.bytes().all(|digit| digit.is_ascii_digit());
-    }
-    let Some(word) = cell.strip_prefix('#').and_then(|rest| rest.strip_suffix(['?', '!'])) else {
-        return NOT_AVAILABLE.contains(&cell);
-    };
-    let word = word.trim_start_matches(['¿', '¡']).trim_end_matches("/0");
-    !word.is_empty() && word.chars().all(|character| character.is_uppercase() || character == '.')
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -308,7 +364,7 @@ mod tests {
             let rest = row.problem.as_ref().map_or(row.password.clone(), |problem| format!("! {problem}"));
             format!("{} {}{domain} {rest}", row.line, row.name)
         };
-        let found = AccountSheet::parse(text)
+        let found = AccountSheet::parse(text, SheetKind::Accounts)
             .map_or_else(|why| vec![why], |sheet| sheet.rows.iter().map(row).collect());
         let is_met = |(found, expected): (&String, &&str)| {
             found == expected || expected.strip_suffix('…').is_some_and(|prefix| found.starts_with(prefix))
@@ -341,12 +397,17 @@ mod tests {
     #[test]
     fn names_and_groups_are_read() {
         for (text, full_name, groups) in [
-            ("Name,User name,Groups\n Ann  Lee ,ann,\"Sales, EMEA;\"", "Ann Lee", &["Sales", "EMEA"][..]),
-            ("login;Last name;First name\nann;Lee;Ann", "Ann Lee", &[]),
-            ("jid,name\nann,'-Ann-", "-Ann-", &[]),
-            ("name,group\nann,Sales", "", &["Sales"]),
+            ("Name,User name,Groups\n Ann  Lee ,ann,\"Sales, EMEA;\"", "Ann Lee", "Sales, EMEA;"),
+            ("login;Last name;First name\nann;Lee;Ann", "Ann Lee", ""),
+            ("login;Name;First name;Groups\nann;Lee;Ann;-", "Ann Lee", ""),
+            ("login;Name;Surname\nann;Ann;Lee", "Ann Lee", ""),
+            ("login;Name;First name\nann;Ann Lee;Ann", "Ann Lee", ""),
+            ("login;Name;First name\nann;Lee;Lee", "Lee Lee", ""),
+            ("jid,name\nann,'#N/A", "#N/A", ""),
+            ("jid,name\nann,'-Ann-", "-Ann-", ""),
+            ("name,group\nann,Sales", "", "Sales"),
         ] {
-            let sheet = AccountSheet::parse(text).unwrap();
+            let sheet = AccountSheet::parse(text, SheetKind::Accounts).unwrap();
             let row = sheet.rows.first().unwrap();
             assert_eq!((&*row.name, &*row.full_name), ("ann", full_name), "{text}");
             assert!(row.groups == groups && sheet.ignored.is_empty(), "{text}");
@@ -390,7 +451,8 @@ mod tests {
     #[test]
     fn table_is_read_up_to_each_limit() {
         let count = |rows: String| {
-            AccountSheet::parse(&format!("jid,password\n{rows}")).map(|sheet| sheet.rows.len())
+            AccountSheet::parse(&format!("jid,password\n{rows}"), SheetKind::Accounts)
+                .map(|sheet| sheet.rows.len())
         };
         assert!(count("a\n".repeat(TABLE_ROWS_MAX + 1)).unwrap_err().contains("more than 250000 rows"));
         let wide = |bytes| format!("a{}\n", ",".repeat(bytes - 2));

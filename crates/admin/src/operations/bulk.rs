@@ -12,8 +12,8 @@ use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_runtime::PasswordOrigin;
 use stentor_xmpp::{BareJid, prepare_localpart, prepare_password};
 
-use super::account_sheet::{AccountSheet, SheetRow};
-use super::sheet_groups::{SheetGroups, group_address};
+use super::account_sheet::{AccountSheet, SheetKind, SheetRow};
+use super::sheet_groups::SheetGroups;
 use super::{profiles, users};
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
@@ -75,7 +75,7 @@ pub struct BulkReport {
     /// Members that were added to groups. Zero in a dry run.
     #[serde(default)]
     pub members_added: u64,
-    /// The first 1,000 warnings about the names of new accounts. These accounts are still created.
+    /// The first 1,000 warnings about the sizes of groups and the names of new accounts. These accounts are still created.
     #[serde(default)]
     pub warnings: Vec<String>,
     #[serde(skip)]
@@ -121,6 +121,14 @@ pub struct BadRow {
     pub problem: String,
 }
 
+impl BadRow {
+    /// The row as a line of a command's output.
+    pub(super) fn describe(&self) -> String {
+        let Self { line, jid, problem } = self;
+        format!("line {line}{}: {problem}", jid.iter().map(|jid| format!(" ({jid})")).collect::<String>())
+    }
+}
+
 impl Operation for Bulk {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.bulk", AdminRole::Administer, OperationEffect::Changes)
@@ -138,8 +146,9 @@ impl Operation for Bulk {
         let changed =
             ChangedAccounts { host: self.host.is_some().then(|| host.clone()), ..ChangedAccounts::default() };
         let Self { file, dry_run, .. } = self;
-        let sheet = tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text)).await;
-        let AccountSheet { rows, account_column, has_passwords, ignored } =
+        let sheet =
+            tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text, SheetKind::Accounts)).await;
+        let AccountSheet { rows, account_column, has_passwords, ignored, .. } =
             sheet.map_err(ControlError::unexpected)?.map_err(ControlError::refused)?;
         let has_provider = |row| {
             address(row, &host, &account_column)
@@ -166,13 +175,19 @@ impl Operation for Bulk {
                     Ok(jid) if row.password.is_empty() => needs_password(context, jid).await?,
                     _ => true,
                 };
+                let has_valid_groups = match &jid {
+                    Ok(jid) if check(context, caller, jid).is_ok() => {
+                        groups.are_valid(context, row, jid.domain()).await?
+                    }
+                    _ => true,
+                };
                 let shown = jid.as_ref().ok().map(BareJid::to_string);
                 let checked = row.problem.clone().map_or(jid, Err).and_then(|jid| {
                     check(context, caller, &jid)?;
                     if needs_password {
                         check_password(context, &jid, &row.password)?;
                     }
-                    check_names(row, &jid)?;
+                    check_names(row, has_valid_groups)?;
                     match *lines.entry(jid.clone()).or_insert(row.line) {
                         first if first == row.line => Ok(jid),
                         first => {
@@ -194,6 +209,8 @@ impl Operation for Bulk {
             ));
             tokio::task::yield_now().await;
         }
+        report.warnings = [groups.size_warnings(context).await?, report.warnings].concat();
+        report.warnings.truncate(BAD_ROWS_MAX);
         if !dry_run {
             let (added, bad_rows) = groups.apply(context, caller).await?;
             report.members_added = added as u64;
@@ -218,10 +235,7 @@ impl Operation for Bulk {
     }
 
     fn format_output(&self, report: &BulkReport) -> Vec<String> {
-        let bad = |BadRow { line, jid, problem }: &BadRow| {
-            format!("line {line}{}: {problem}", jid.iter().map(|jid| format!(" ({jid})")).collect::<String>())
-        };
-        let mut lines: Vec<String> = report.bad.iter().map(bad).collect();
+        let mut lines: Vec<String> = report.bad.iter().map(BadRow::describe).collect();
         let more = report.bad_rows - report.bad.len() as u64;
         lines.extend((more > 0).then(|| format!("and {}", plural(more, "more bad row"))));
         lines.extend(report.warnings.iter().map(|warning| format!("warning: {warning}")));
@@ -319,16 +333,14 @@ async fn needs_password(context: &AdminContext, jid: &BareJid) -> OperationResul
     Ok(!exists(context, jid).await?)
 }
 
-fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Result<(), String> {
+pub(super) fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Result<(), String> {
     context.require_no_provider(jid.domain()).map_err(|error| error.message)?;
     match prepare_password(password) {
         Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Program),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
-        Err(_) => {
-            Err("the password is too long, or contains characters that are not allowed (RFC 8265); choose \
+        Err(_) => Err("the password is too long, or contains characters that are not allowed; choose \
                  another password"
-                .to_owned())
-        }
+            .to_owned()),
     }
 }
 
@@ -342,17 +354,13 @@ async fn name_warnings(context: &AdminContext, jid: &BareJid) -> OperationResult
     Ok(warnings)
 }
 
-/// Checks the person's name and the names of the groups.
-fn check_names(row: &SheetRow, jid: &BareJid) -> Result<(), String> {
+/// Checks the person's name, and words the error for invalid groups.
+fn check_names(row: &SheetRow, has_valid_groups: bool) -> Result<(), String> {
     let limit = format!("1 to {GROUP_NAME_BYTES_MAX} bytes, and no control characters");
     if !row.full_name.is_empty() && check_name(&row.full_name).is_err() {
         return Err(format!("the person's name must have {limit}"));
     }
-    if row
-        .groups
-        .iter()
-        .any(|group| check_name(group).is_err() || group_address(group, jid.domain()).is_none())
-    {
+    if !has_valid_groups {
         return Err(format!("a group must be of the account's domain, and its name must have {limit}"));
     }
     Ok(())
@@ -488,8 +496,8 @@ pub(super) async fn exists(context: &AdminContext, jid: &BareJid) -> OperationRe
     ))
 }
 
-/// Returns false if somebody has just taken the name.
-async fn add(
+/// Creates the account of a row. Returns false if somebody has just taken the name.
+pub(super) async fn add(
     context: &AdminContext,
     caller: &Caller,
     row: &SheetRow,

@@ -17,6 +17,8 @@ use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationS
 use stentor_xmpp::BareJid;
 
 use super::bulk::exists;
+use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names};
+use super::profiles;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -89,7 +91,7 @@ pub struct List {
     pub limit: Option<u16>,
 }
 
-/// An invitation in a list. Its link cannot be shown, because the server does not store it.
+/// An invitation in a list, without its link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InvitationEntry {
     /// The invitation's id, which is used to revoke it.
@@ -102,11 +104,21 @@ pub struct InvitationEntry {
     pub contact: Option<String>,
     /// When the invitation expires.
     pub ends: String,
+    /// The name that the account gets. `null` for a role that may not see people's names.
+    #[serde(default)]
+    pub full_name: Option<String>,
+    /// The note that was given when the invitation was created.
+    #[serde(default)]
+    pub note: Option<String>,
+    /// The groups that the account joins.
+    #[serde(default)]
+    pub groups: Vec<InvitedGroup>,
 }
 
 fn entry(
     issuer: &EntityKey,
-    InvitationSummary { id, name, contact, ends }: InvitationSummary,
+    InvitationSummary { id, name, contact, ends, full_name, note, .. }: InvitationSummary,
+    groups: Vec<InvitedGroup>,
 ) -> InvitationEntry {
     let issuer = issuer.jid().clone();
     let host = issuer.local().is_none().then(|| issuer.to_string());
@@ -116,10 +128,13 @@ fn entry(
         name,
         contact,
         ends: format_timestamp(ends),
+        full_name,
+        note,
+        groups,
     }
 }
 
-async fn query_invitations(
+pub(super) async fn query_invitations(
     context: &AdminContext,
     issuer: &EntityKey,
     task: AdminCommand,
@@ -145,6 +160,7 @@ impl PerHostList for List {
         let after = after.map(str::to_owned);
         let page =
             query_invitations(context, host, AdminCommand::Invitations { contact, after, limit }).await?;
+        let records = InvitedGroupRecords::read(context, host.jid(), &page.entries).await?;
         let mut entries = Vec::new();
         for invited in page.entries {
             // An invitation for the name of an existing account can never be used: it is deleted with that account.
@@ -164,7 +180,8 @@ impl PerHostList for List {
             {
                 continue;
             }
-            entries.push(entry(host, invited));
+            let groups = records.groups_of(&invited);
+            entries.push(entry(host, invited, groups));
         }
         Ok((entries, page.next))
     }
@@ -190,7 +207,14 @@ impl Operation for List {
         {
             let (_, only_contact) = issued_by(context, &contact).await?;
             let account = EntityKey::User(contact.0);
-            cursor_page.entries.extend(only_contact.into_iter().map(|invited| entry(&account, invited)));
+            cursor_page
+                .entries
+                .extend(only_contact.into_iter().map(|invited| entry(&account, invited, Vec::new())));
+        }
+        if !caller.may_call(&profiles::List::METADATA) {
+            for invitation in &mut cursor_page.entries {
+                invitation.full_name = None;
+            }
         }
         Ok(cursor_page)
     }
@@ -203,13 +227,38 @@ impl Operation for List {
                 or_dash(&invitation.name),
                 or_dash(&invitation.contact),
                 invitation.ends.clone(),
+                group_names(&invitation.groups),
+                or_dash(&invitation.note),
             ]
         };
-        table(&["ID", "NAME", "CONTACT", "ENDS"], &listing.entries.iter().map(row).collect::<Vec<_>>())
+        table(
+            &["ID", "NAME", "CONTACT", "ENDS", "GROUPS", "NOTE"],
+            &listing.entries.iter().map(row).collect::<Vec<_>>(),
+        )
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.print_all_cursor_pages(self, |list| &mut list.after)
+    }
+}
+
+/// Returns all valid invitations that a host stores, or those in the name of `contact`.
+pub(super) async fn all_invitations(
+    context: &AdminContext,
+    host: &BareJid,
+    contact: Option<String>,
+) -> OperationResult<Vec<InvitationSummary>> {
+    let host = EntityKey::User(host.clone());
+    let mut invitations = Vec::new();
+    let mut after = None;
+    loop {
+        let task = AdminCommand::Invitations { contact: contact.clone(), after, limit: u32::MAX };
+        let page = query_invitations(context, &host, task).await?;
+        invitations.extend(page.entries);
+        after = page.next;
+        if after.is_none() {
+            return Ok(invitations);
+        }
     }
 }
 
@@ -218,20 +267,10 @@ async fn issued_by(
     context: &AdminContext,
     account: &BareJid,
 ) -> OperationResult<(Vec<InvitationSummary>, Vec<InvitationSummary>)> {
-    let task =
-        |after| AdminCommand::Invitations { contact: Some(account.to_string()), after, limit: u32::MAX };
-    let host = EntityKey::User(account.to_domain());
-    let mut of_host = Vec::new();
-    let mut after = None;
-    loop {
-        let page = query_invitations(context, &host, task(after)).await?;
-        of_host.extend(page.entries);
-        after = page.next;
-        if after.is_none() {
-            break;
-        }
-    }
-    let mut own = query_invitations(context, &EntityKey::User(account.clone()), task(None)).await?.entries;
+    let contact = Some(account.to_string());
+    let of_host = all_invitations(context, &account.to_domain(), contact.clone()).await?;
+    let task = AdminCommand::Invitations { contact, after: None, limit: u32::MAX };
+    let mut own = query_invitations(context, &EntityKey::User(account.clone()), task).await?.entries;
     own.retain(|own| of_host.iter().all(|other: &InvitationSummary| other.id != own.id));
     Ok((of_host, own))
 }

@@ -4,16 +4,17 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::RegistrationPolicy;
-use stentor_engine::{CommandReply, EntityCommand, EntityKey};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
 use stentor_entity_core::account_model::invitations::{invitation_id, invitation_uri};
 use stentor_entity_core::protocol::invitations::{CreateInvitation, RedeemInvitation};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
+use super::invited_groups::group_reference;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
-use crate::limits::INVITATION_GROUPS_MAX;
+use crate::limits::{INVITATION_GROUPS_MAX, INVITATION_NOTE_CHARS_MAX};
 use crate::qr::qr_lines;
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Operation, OperationEffect,
@@ -22,7 +23,8 @@ use crate::{
 
 /// The default number of days for which an invitation is valid.
 pub const DEFAULT_DAYS: u16 = 7;
-const DAYS_MAX: u16 = 365;
+/// The most days for which an invitation is valid.
+pub const DAYS_MAX: u16 = 365;
 
 /// Create an invitation: a link and a QR code with which somebody can register an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -47,6 +49,10 @@ pub struct Invite {
     #[serde(default = "days")]
     #[schemars(range(min = 1, max = DAYS_MAX))]
     pub days: u16,
+    /// A note for the list of invitations, such as who it is for. The invitee does not see it
+    #[arg(long, value_name = "TEXT")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 fn days() -> u16 {
@@ -79,17 +85,29 @@ impl Operation for Invite {
     }
 
     fn validate(&self) -> OperationResult<()> {
-        if !(1..=DAYS_MAX).contains(&self.days) {
+        let note = self.note.as_deref().unwrap_or_default();
+        let is_unfit =
+            |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}');
+        if note.chars().count() > INVITATION_NOTE_CHARS_MAX || note.contains(is_unfit) {
             return Err(ControlError::bad_request(format!(
-                "an invitation must be valid for 1 to {DAYS_MAX} days"
+                "the note must be one line of at most {INVITATION_NOTE_CHARS_MAX} characters"
             )));
         }
-        Ok(())
+        check_days(self.days)
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<InvitationDetails> {
-        let InvitationHost { host, is_open, refuses_lookalikes, url } =
-            self.invitation_host(context, caller)?;
+        let InvitationHost { host, is_open, refuses_lookalikes } = self.invitation_host(context, caller)?;
+        let note = self.note.clone().filter(|note| !note.trim().is_empty());
+        if note.is_some() {
+            let level = context.administration.level();
+            level.require(FormatLevel::NEWEST, "a note").map_err(ControlError::not_configured)?;
+            if !is_open {
+                return Err(ControlError::refused(format!(
+                    "only an invitation that creates an account can have a note, and registration is closed on {host}"
+                )));
+            }
+        }
         if let Some(contact) = &self.contact {
             // The guest who uses the link becomes that account's contact.
             if caller.identity != CallerIdentity::Account(contact.0.clone()) {
@@ -106,18 +124,22 @@ impl Operation for Invite {
                 (Some(name), Some(context.administration.invitation_skeleton(&account)))
             }
         };
-        let mut random = [0; 16];
-        getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
-        let token = data_encoding::HEXLOWER.encode(&random);
-        let ends = AdminContext::now() + u64::from(self.days) * 24 * 3_600_000;
+        let token = new_token()?;
+        let ends = expiry(self.days);
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
         if is_open {
-            let token = token.clone();
-            let name = name.clone();
-            let contact = contact.map(Into::into);
-            context
-                .send_request(&host, CreateInvitation { token, ends, name, contact, groups, skeleton })
-                .await?;
+            let invitation = CreateInvitation {
+                token: token.clone(),
+                ends,
+                name: name.clone(),
+                contact: contact.map(Into::into),
+                groups,
+                skeleton,
+                full_name: None,
+                note,
+                keeps_token: false,
+            };
+            context.send_request(&host, invitation).await?;
         }
         if let Some(contact) = &self.contact {
             let expect = ElementBuilder::new("expect", ns::PARS)
@@ -141,7 +163,7 @@ impl Operation for Invite {
         }
         Ok(InvitationDetails {
             uri: invitation_uri(host.as_str(), &token, name.as_deref(), contact, is_open),
-            url: if is_open { url.map(|url| format!("{url}/invite/{host}/{token}")) } else { None },
+            url: if is_open { invitation_url(context, host.as_str(), &token) } else { None },
             days: self.days,
         })
     }
@@ -159,6 +181,34 @@ impl Operation for Invite {
     }
 }
 
+/// Refuses a number of days for which no invitation can be valid.
+pub(super) fn check_days(days: u16) -> OperationResult<()> {
+    if !(1..=DAYS_MAX).contains(&days) {
+        return Err(ControlError::bad_request(format!(
+            "an invitation must be valid for 1 to {DAYS_MAX} days"
+        )));
+    }
+    Ok(())
+}
+
+/// The end of a new invitation that is valid for this many days, in milliseconds since 1970 UTC.
+pub(super) fn expiry(days: u16) -> u64 {
+    AdminContext::now() + u64::from(days) * 24 * 3_600_000
+}
+
+/// The secret of a new invitation.
+pub(super) fn new_token() -> OperationResult<String> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
+    Ok(data_encoding::HEXLOWER.encode(&random))
+}
+
+/// The web page of an invitation. `None` if the server has no web pages.
+pub(super) fn invitation_url(context: &AdminContext, host: &str, token: &str) -> Option<String> {
+    let web = &context.config().web;
+    (!web.listen.is_empty()).then(|| format!("{}/invite/{host}/{token}", web.url(host)))
+}
+
 /// The host to which an invitation leads.
 struct InvitationHost {
     host: BareJid,
@@ -166,8 +216,6 @@ struct InvitationHost {
     is_open: bool,
     /// True if nobody can register a name that looks like that of an account.
     refuses_lookalikes: bool,
-    /// The base URL of the invitation page. `None` if the server has no web pages.
-    url: Option<String>,
 }
 
 impl Invite {
@@ -205,7 +253,7 @@ impl Invite {
             if head.is_directory {
                 return Err(source_conflict_error(group, false));
             }
-            named.push(format!("{id}/{}", head.created.unwrap_or(0)));
+            named.push(group_reference(id, &head));
         }
         Ok(Some(named.join(" ")))
     }
@@ -242,14 +290,17 @@ impl Invite {
                 host.domain
             )));
         }
-        let url = (!config.web.listen.is_empty()).then(|| config.web.url(&host.domain));
         Ok(InvitationHost {
             host: BareJid::parse(&host.domain).map_err(ControlError::unexpected)?,
             is_open,
             refuses_lookalikes: host.refuse_lookalikes,
-            url,
         })
     }
+}
+
+/// The error for a username that no account can have.
+pub(super) fn invalid_username(name: &str) -> String {
+    format!("\"{name:.60}\" cannot be a username; use letters, digits, dots and hyphens, without spaces")
 }
 
 /// Returns the prepared localpart to reserve for a guest. Fails if an account already has that name.
@@ -260,7 +311,7 @@ async fn check_name_available(
     name: &str,
 ) -> OperationResult<String> {
     let account = BareJid::new(Some(name), host.domain());
-    let account = account.map_err(|error| ControlError::refused(format!("{name}: {error}")))?;
+    let account = account.map_err(|_| ControlError::refused(invalid_username(name)))?;
     let reply =
         context.administration.request(EntityKey::User(account.clone()), EntityCommand::Describe).await;
     if matches!(reply, Some(CommandReply::NotFound)) && context.providers.is_reserved(&account).await? {
@@ -277,7 +328,7 @@ async fn check_name_available(
 
 /// Returns the address with this name. Fails if the registration would refuse it, since the guest could not
 /// choose another one.
-async fn check_name_registrable(
+pub(super) async fn check_name_registrable(
     context: &AdminContext,
     host: &BareJid,
     name: &str,

@@ -23,8 +23,10 @@ pub mod files;
 pub mod group_list;
 pub mod groups;
 pub mod history;
+pub mod invitation_links;
 pub mod invitation_list;
 pub mod invitations;
+pub mod invited_groups;
 pub mod ldap;
 pub mod login_check;
 pub mod memberships;
@@ -49,6 +51,7 @@ pub mod scripts;
 pub mod sending;
 pub mod server;
 pub mod sessions;
+pub mod sheet;
 mod sheet_groups;
 pub mod space;
 pub mod store;
@@ -100,6 +103,8 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<user_export::Export>(),
     OperationEntry::new::<memberships::Rooms>(),
     OperationEntry::new::<memberships::Groups>(),
+    OperationEntry::new::<sheet::Export>(),
+    OperationEntry::new::<sheet::Import>(),
     OperationEntry::new::<profiles::List>(),
     OperationEntry::new::<profiles::Show>(),
     OperationEntry::new::<profiles::Change>(),
@@ -132,6 +137,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<chats::DeleteMessage>(),
     OperationEntry::new::<invitations::Invite>(),
     OperationEntry::new::<invitation_list::List>(),
+    OperationEntry::new::<invitation_links::Links>(),
     OperationEntry::new::<invitation_list::Revoke>(),
     OperationEntry::new::<devices::List>(),
     OperationEntry::new::<devices::Remove>(),
@@ -228,6 +234,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("domain", "Create, list, close and delete domains"),
     ("certificate", "Store, list and renew the certificates of domains"),
     ("user", "Create, change, list and delete accounts"),
+    ("sheet", "Export the list of people as a spreadsheet, and import it again"),
     ("profile", "Show and change an account's name and picture"),
     ("contact", "List and change an account's contacts"),
     ("block", "List and change the addresses that an account has blocked"),

@@ -188,6 +188,7 @@ impl<'a> AccountOwnerRequest<'a> {
                     name: None,
                     groups: Vec::new(),
                     days: invitations::DEFAULT_DAYS,
+                    note: None,
                 };
                 let InvitationDetails { url, uri, .. } = self.call(input).await?;
                 return self.page(StatusCode::OK, AccountNotice::Link(url.unwrap_or(uri))).await.map(Ok);

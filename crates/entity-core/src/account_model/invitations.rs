@@ -44,6 +44,15 @@ pub struct StoredInvitation {
     /// The groups that the account joins, as [`crate::protocol::invitations::InvitationDetails`] has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Box<str>>,
+    /// The person's name, which the account gets. From format level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_name: Option<Box<str>>,
+    /// The operator's note, which the guest does not see. From format level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<Box<str>>,
+    /// The token, if the link can be printed again. From format level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<Box<str>>,
     /// The expiry time, in milliseconds since 1970 UTC.
     pub ends: u64,
     /// When a session last claimed it. The copies in lists do not have this.
@@ -125,6 +134,9 @@ impl StoredInvitation {
             skeleton: None,
             contact,
             groups: None,
+            full_name: None,
+            note: None,
+            token: None,
             ends,
             claimed: None,
         }
@@ -149,6 +161,10 @@ impl StoredInvitation {
             name: text(&self.name),
             contact: text(&self.contact),
             ends: self.ends,
+            groups: text(&self.groups),
+            full_name: text(&self.full_name),
+            note: text(&self.note),
+            token: text(&self.token),
         }
     }
 

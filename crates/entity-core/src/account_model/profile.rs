@@ -1,13 +1,15 @@
-//! Reads an account's names and picture from the store, so that a list of people loads no account.
+//! Reads an account's names and picture from the store, so that a list of people loads no account. Also names a new account.
 
 use super::records::CREDENTIALS;
 use super::records::collection::{ACCOUNT, STATE};
 use crate::node_model::item::{self, ITEMS};
+use crate::protocol::InternalElement;
+use crate::protocol::operators::OnBehalfRequest;
 use crate::stored;
 use serde_json::Value;
-use stentor_engine::{Collection, QueryResult, StoreQuery};
-use stentor_xml::Element;
-use stentor_xmpp::ns;
+use stentor_engine::{Collection, EntityCommand, QueryResult, StoreQuery};
+use stentor_xml::{Element, ElementBuilder};
+use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
 /// The node with the nickname (XEP-0172), which is also the namespace of its item.
 pub const NICK_NODE: &str = "http://jabber.org/protocol/nick";
@@ -110,6 +112,21 @@ pub fn public_name(results: &[QueryResult]) -> Option<String> {
     let [vcard, QueryResult::Record(None)] = results else { return None };
     let vcard = Element::parse(&record_text(vcard, "xml")?, ns::VCARD).ok()?;
     ["FN", "NICKNAME"].into_iter().find_map(|field| single_line(&vcard.child(field, ns::VCARD)?.text()))
+}
+
+/// The commands that give a new account its name, in the vCard and as the nickname. They replace the whole vCard.
+pub fn naming_commands(account: &BareJid, name: &str) -> [EntityCommand; 2] {
+    let card = ElementBuilder::new("vCard", ns::VCARD).open("FN", ns::VCARD).text(name).close();
+    let card = card.open("NICKNAME", ns::VCARD).text(name).build();
+    let publish =
+        ElementBuilder::new("pubsub", ns::PUBSUB).open("publish", ns::PUBSUB).attr("node", NICK_NODE);
+    let nick =
+        publish.open("item", ns::PUBSUB).attr("id", "current").open("nick", NICK_NODE).text(name).build();
+    [card, nick].map(|payload| {
+        let request = Stanza::iq(IqType::Set, "name").with_to(account.to_jid()).with(&payload);
+        let xml = String::from_utf8_lossy(&request.to_bytes()).into_owned();
+        EntityCommand::Request(OnBehalfRequest { xml }.to_iq())
+    })
 }
 
 /// A string in the JSON of a record.

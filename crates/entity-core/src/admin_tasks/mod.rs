@@ -96,8 +96,8 @@ pub struct InvitationPage {
     pub next: Option<String>,
 }
 
-/// An invitation, without its token.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An invitation as operators see it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitationSummary {
     /// See [`invitation_id`](crate::account_model::invitations::invitation_id).
     pub id: String,
@@ -107,6 +107,18 @@ pub struct InvitationSummary {
     pub contact: Option<String>,
     /// When it ends, in milliseconds since 1970 UTC.
     pub ends: u64,
+    /// The groups that the account joins, as [`crate::protocol::invitations::InvitationDetails`] has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<String>,
+    /// The person's name, which the account gets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_name: Option<String>,
+    /// The operator's note.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// The token, if the host has stored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
 }
 
 impl AdminCommand {

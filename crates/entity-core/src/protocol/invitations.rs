@@ -1,10 +1,10 @@
 //! Requests about the invitations of a host (XEP-0401). Times are in milliseconds since 1970 UTC.
 
-use super::ChildElements;
+use super::{ChildElements, FlagAttribute};
 use stentor_xml::Element;
 
 elements! { "urn:stentor:invitations:1";
-    /// An operator creates an invitation.
+    /// An operator creates an invitation. One with the same token, name, contact and end is replaced.
     CreateInvitation = "make" -> () {
         token: String,
         ends: u64,
@@ -13,6 +13,11 @@ elements! { "urn:stentor:invitations:1";
         groups: Option<String>,
         /// A text that all names which look like `name` share (UTS 39).
         skeleton: Option<String>,
+        /// The person's name. From format level 5, like the following fields.
+        full_name: Option<String> = "full-name",
+        note: Option<String>,
+        /// True if the host stores the token, so that the link can be printed again.
+        keeps_token: bool = FlagAttribute("keep", "1"),
     }
     /// An account invites somebody. If the host stores the invitation, it sends the client this response.
     UserInvite = "invite" { token: String, ends: u64, answer: Option<Element> = ChildElements }
@@ -28,7 +33,13 @@ elements! { "urn:stentor:invitations:1";
     RevokeInvitations = "revoke" -> () { contact: String, name: Option<String> }
     /// An invitation: the localpart that it reserves, the guest's first contact, and groups with spaces between them.
     /// A group is its id. From format level 3, a slash and the version that created it follow.
-    InvitationDetails = "invitation" { name: Option<Box<str>>, contact: Option<Box<str>>, groups: Option<Box<str>> }
+    InvitationDetails = "invitation" {
+        name: Option<Box<str>>,
+        contact: Option<Box<str>>,
+        groups: Option<Box<str>>,
+        /// The person's name, which the account gets.
+        full_name: Option<Box<str>> = "full-name",
+    }
     /// From an account to its host: it was removed.
     AccountRemovalNotice = "removed" {}
     /// From an account to its host: its generation has ended.

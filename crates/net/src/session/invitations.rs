@@ -26,6 +26,8 @@ pub(super) struct InvitationClaim {
     contact: Option<BareJid>,
     /// The ids of the groups that the account joins, separated by spaces.
     groups: String,
+    /// The person's name, which the account gets.
+    full_name: Option<Box<str>>,
 }
 
 impl Session {
@@ -109,13 +111,13 @@ impl InvitationClaim {
             token: token.as_deref().map(Into::into),
             name: account.local().map(Into::into),
         };
-        let (contact, groups) = send_request(runtime_handle, &host, claim)
+        let (contact, groups, full_name) = send_request(runtime_handle, &host, claim)
             .await?
-            .map(|claimed| (claimed.contact, claimed.groups))
+            .map(|claimed| (claimed.contact, claimed.groups, claimed.full_name))
             .unwrap_or_default();
         let contact = contact.and_then(|contact| BareJid::parse(&contact).ok());
         let groups = groups.unwrap_or_default().into();
-        let claim = Self { host, token, contact, groups };
+        let claim = Self { host, token, contact, groups, full_name };
         if let (Some(contact), Some(token)) = (&claim.contact, &claim.token) {
             let checked = check_not_revoked(runtime_handle, &claim.host, contact, token).await;
             if let Err(condition) = checked {
@@ -143,6 +145,15 @@ impl InvitationClaim {
         }
         if !is_created {
             return;
+        }
+        // The name comes first, because the members of the groups read it when they get their new contact.
+        if let Some(name) = &self.full_name
+            && !runtime_handle.name_new_account(account, name).await
+        {
+            tracing::warn!(
+                %account,
+                "could not give an account the name in its invitation; set it with `stentor profile change`"
+            );
         }
         for group in self.groups.split_whitespace() {
             if !runtime_handle.join_group(account, group).await {

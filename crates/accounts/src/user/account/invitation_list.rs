@@ -1,5 +1,5 @@
-//! Operators list and revoke the invitations of a host. They name an invitation by an id, since the host does not know
-//! its token.
+//! Operators list and revoke the invitations of a host. They name an invitation by an id, since the host usually
+//! does not know its token.
 
 use crate::user::admin_tasks::json_response;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation};

@@ -154,10 +154,16 @@ fn decide(
             contact,
             groups,
             skeleton,
+            full_name,
+            note,
+            keeps_token,
         }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
             invitation.groups = groups.as_deref().map(Into::into);
             invitation.skeleton = skeleton.as_deref().map(Into::into);
+            invitation.full_name = full_name.as_deref().map(Into::into);
+            invitation.note = note.as_deref().map(Into::into);
+            invitation.token = keeps_token.then(|| token.as_str().into());
             create(now, &invitation, query_result, effects)?;
         }
         InvitationRequest::UserInvite(UserInvite { token, ends, answer: response }) => {
@@ -266,6 +272,8 @@ fn claim(
     details_response(invitation)
 }
 
-fn details_response(StoredInvitation { name, contact, groups, .. }: StoredInvitation) -> HandlerResult {
-    respond_with(&InvitationDetails { name, contact, groups })
+fn details_response(
+    StoredInvitation { name, contact, groups, full_name, .. }: StoredInvitation,
+) -> HandlerResult {
+    respond_with(&InvitationDetails { name, contact, groups, full_name })
 }

@@ -89,9 +89,9 @@ impl User {
         let contact = Some(self.jid.to_string());
         let listed = |(token, ends): &(Box<str>, u64)| InvitationSummary {
             id: invitation_id(token),
-            name: None,
             contact: contact.clone(),
             ends: *ends,
+            ..InvitationSummary::default()
         };
         InvitationPage { entries: valid.map(listed).collect(), next: None }
     }

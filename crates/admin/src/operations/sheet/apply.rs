@@ -1,0 +1,215 @@
+//! Makes the changes of a plan. If it stops halfway, a new plan of the same file has the remaining ones.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use futures_util::future::try_join_all;
+use stentor_engine::EntityKey;
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX};
+use stentor_entity_core::protocol::invitations::CreateInvitation;
+
+use super::current::{CurrentPeople, PersonState};
+use super::plan::SheetPlan;
+use super::rows::ListedPerson;
+use crate::inputs::{AccountJid, GroupJid};
+use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONTROL_PAGE_ENTRIES_MAX};
+use crate::operations::invitation_list::query_invitations;
+use crate::operations::invitations::{expiry, new_token};
+use crate::operations::invited_groups::group_reference;
+use crate::operations::{bulk, groups, profiles, users};
+use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
+
+/// Makes the changes. New invitations are valid for `days`. Disabling comes last, so a failure locks nobody out.
+pub(super) async fn apply(
+    context: &AdminContext,
+    caller: &Caller,
+    current: &CurrentPeople,
+    plan: &SheetPlan<'_>,
+    days: u16,
+) -> OperationResult<()> {
+    let import = SheetImport { context, caller, current };
+    let (invited, accounts): (Vec<_>, Vec<_>) =
+        plan.changed.iter().partition(|person| plan.is_invited(person));
+    for (id, name) in &plan.new_groups {
+        let group = GroupJid(current.group_address(id)?);
+        let create = groups::Create { group, members: Vec::new(), name: Some(name.clone()), room: false };
+        create.run(context, caller).await?;
+    }
+    import.create_accounts(&accounts).await?;
+    import.set_names(&accounts).await?;
+    import.move_members(&accounts).await?;
+    import.delete_invitations(plan).await?;
+    import.invite(&invited, expiry(days)).await?;
+    import.disable(plan).await
+}
+
+/// An import that is being applied.
+struct SheetImport<'a> {
+    context: &'a AdminContext,
+    caller: &'a Caller,
+    current: &'a CurrentPeople,
+}
+
+impl SheetImport<'_> {
+    fn report_progress(&self, step: &str, batch_index: usize, batch_size: usize, total: usize) {
+        self.caller.report_progress(format!("{step}: {} of {total}", batch_index * batch_size));
+    }
+
+    async fn create_accounts(&self, accounts: &[&ListedPerson<'_>]) -> OperationResult<()> {
+        let new: Vec<&ListedPerson<'_>> =
+            accounts.iter().copied().filter(|person| !person.has_account()).collect();
+        for (index, batch) in new.chunks(CONCURRENT_CREATIONS_MAX).enumerate() {
+            self.report_progress("accounts", index, CONCURRENT_CREATIONS_MAX, new.len());
+            let creations =
+                batch.iter().map(|person| bulk::add(self.context, self.caller, person.row, &person.jid));
+            for (person, is_created) in batch.iter().zip(try_join_all(creations).await?) {
+                // Whoever has taken the username must not get the row's groups unseen.
+                if !is_created {
+                    return Err(ControlError::conflict(format!("somebody has just created {}", person.jid)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn set_names(&self, accounts: &[&ListedPerson<'_>]) -> OperationResult<()> {
+        for (index, batch) in accounts.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
+            self.report_progress("names", index, CONCURRENT_SHEET_CHANGES_MAX, accounts.len());
+            try_join_all(batch.iter().map(|person| self.set_name(person))).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_name(&self, person: &ListedPerson<'_>) -> OperationResult<()> {
+        let name = if person.has_account() { person.new_name.clone() } else { person.name() };
+        let Some(name) = name else { return Ok(()) };
+        let change =
+            |name| profiles::Change { jid: AccountJid(person.jid.clone()), name: Some(name), picture: None };
+        // A new name replaces only the nickname if that differs from the full name. An empty one removes both.
+        let state = person.current.map(|current| &current.state);
+        if matches!(state, Some(PersonState::Account { has_own_nickname: true, .. })) {
+            change(String::new()).run(self.context, self.caller).await?;
+        }
+        change(name).run(self.context, self.caller).await.map(drop)
+    }
+
+    /// Changes each group at most twice. Everybody joins before anybody leaves, so that nobody is without the rules of
+    /// a group in between.
+    async fn move_members(&self, accounts: &[&ListedPerson<'_>]) -> OperationResult<()> {
+        let mut joining: BTreeMap<&String, Vec<AccountJid>> = BTreeMap::new();
+        let mut leaving: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+        for person in accounts {
+            let joined: Vec<&String> = if person.has_account() {
+                person.joined_groups().collect()
+            } else {
+                person.groups.iter().collect()
+            };
+            for id in joined {
+                joining.entry(id).or_default().push(AccountJid(person.jid.clone()));
+            }
+            if person.has_account() {
+                for id in person.left_groups() {
+                    leaving.entry(id).or_default().push(person.username().to_owned());
+                }
+            }
+        }
+        for (id, members) in joining {
+            let size = self.current.groups.get(id).map_or(0, |head| head.size);
+            if size + members.len() > MEMBERS_MAX
+                && let Some(usernames) = leaving.remove(id)
+            {
+                self.remove_members(id, usernames).await?;
+            }
+            let group = GroupJid(self.current.group_address(id)?);
+            groups::Add { group, members, name: None }.run(self.context, self.caller).await?;
+        }
+        for (id, usernames) in leaving {
+            self.remove_members(id, usernames).await?;
+        }
+        Ok(())
+    }
+
+    async fn remove_members(&self, id: &str, usernames: Vec<String>) -> OperationResult<()> {
+        let group = self.current.group_address(id)?;
+        self.context.change_group(&group, false, GroupEdit::Remove(usernames)).await.map(drop)
+    }
+
+    /// Deletes the invitations of missing people, and those that an account or a new invitation replaces.
+    async fn delete_invitations(&self, plan: &SheetPlan<'_>) -> OperationResult<()> {
+        let mut ids = Vec::new();
+        let mut ended = plan.missing.clone();
+        for person in &plan.changed {
+            match person.current {
+                None => ids.extend(self.current.single_invitations.get(person.username()).cloned()),
+                Some(current) if !plan.is_invited(person) => ended.push(current),
+                Some(_) => {}
+            }
+        }
+        for person in ended {
+            if let PersonState::Invited { id, .. } = &person.state {
+                ids.push(id.clone());
+            }
+        }
+        let host = EntityKey::User(self.current.host.clone());
+        for batch in ids.chunks(CONTROL_PAGE_ENTRIES_MAX) {
+            query_invitations(self.context, &host, AdminCommand::Revoke(batch.to_vec())).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the invitations. A person who has one keeps its link and its end, because it may be printed already.
+    async fn invite(&self, invited: &[&ListedPerson<'_>], new_end: u64) -> OperationResult<()> {
+        let ids: BTreeSet<&String> = invited.iter().flat_map(|person| &person.groups).collect();
+        let mut references = HashMap::new();
+        for id in ids {
+            let reference = match self.current.groups.get(id) {
+                Some(head) => group_reference(id, head),
+                None => {
+                    group_reference(id, &self.context.group(&self.current.group_address(id)?).await?.head)
+                }
+            };
+            references.insert(id, reference);
+        }
+        for (index, batch) in invited.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
+            self.report_progress("invitations", index, CONCURRENT_SHEET_CHANGES_MAX, invited.len());
+            let mut requests = Vec::new();
+            for person in batch {
+                let (token, ends) = match person.current.map(|current| &current.state) {
+                    Some(PersonState::Invited { token, ends, .. }) => (token.clone(), *ends),
+                    _ => (new_token()?, new_end),
+                };
+                let groups: Vec<String> =
+                    person.groups.iter().filter_map(|id| references.get(id).cloned()).collect();
+                let invitation = CreateInvitation {
+                    token,
+                    ends,
+                    name: Some(person.username().to_owned()),
+                    contact: None,
+                    groups: (!groups.is_empty()).then(|| groups.join(" ")),
+                    skeleton: Some(self.context.administration.invitation_skeleton(&person.jid)),
+                    full_name: person.name(),
+                    note: None,
+                    keeps_token: true,
+                };
+                requests.push(self.context.send_request(&self.current.host, invitation));
+            }
+            try_join_all(requests).await?;
+        }
+        Ok(())
+    }
+
+    async fn disable(&self, plan: &SheetPlan<'_>) -> OperationResult<()> {
+        let accounts = plan.missing.iter().filter(|person| !person.is_invited());
+        let accounts: Vec<AccountJid> = accounts.map(|person| AccountJid(person.jid.clone())).collect();
+        for (index, batch) in accounts.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
+            self.report_progress("disabling", index, CONCURRENT_SHEET_CHANGES_MAX, accounts.len());
+            let mut requests = Vec::new();
+            for jid in batch {
+                let disable = users::Disable { jid: jid.clone(), reason: None, force: false };
+                requests.push(disable.run(self.context, self.caller));
+            }
+            try_join_all(requests).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,171 @@
+//! Reads the people of a domain from the store: its accounts and invited people, with their names and groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::try_join_all;
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::profile::ProfileSummary;
+use stentor_entity_core::account_model::{DISABLED, collection};
+use stentor_entity_core::admin_tasks::InvitationSummary;
+use stentor_entity_core::groups::GroupRecord;
+use stentor_xmpp::BareJid;
+
+use crate::limits::{SHEET_PEOPLE_MAX, TABLE_GROUPS_MAX, WALK_PAGE_SIZE};
+use crate::operations::invitation_list::all_invitations;
+use crate::operations::invited_groups::{is_reference_to, stored_references};
+use crate::operations::sheet_groups::DomainGroups;
+use crate::{AdminContext, ControlError, OperationResult};
+
+/// The list of a domain's people.
+pub(super) struct CurrentPeople {
+    pub(super) host: BareJid,
+    /// The people, by username.
+    pub(super) people: BTreeMap<String, CurrentPerson>,
+    /// The groups, by id.
+    pub(super) groups: BTreeMap<String, GroupRecord>,
+    /// The ids of the invitations that reserve a username but did not come from a spreadsheet, by that username.
+    pub(super) single_invitations: BTreeMap<String, String>,
+}
+
+/// A person in the list.
+pub(super) struct CurrentPerson {
+    pub(super) jid: BareJid,
+    pub(super) name: Option<String>,
+    /// The ids of the person's groups, without those that [`is_listed`] leaves out.
+    pub(super) groups: BTreeSet<String>,
+    pub(super) state: PersonState,
+}
+
+/// Whether a person has an account yet.
+pub(super) enum PersonState {
+    Account {
+        is_disabled: bool,
+        /// True if the person shows another name to contacts than the full name.
+        has_own_nickname: bool,
+    },
+    /// An import has invited the person.
+    Invited { id: String, token: String, ends: u64 },
+}
+
+/// True if a spreadsheet lists and changes the members of this group.
+pub(super) fn is_listed(group: &GroupRecord) -> bool {
+    !group.is_directory
+}
+
+impl CurrentPerson {
+    pub(super) fn is_disabled(&self) -> bool {
+        matches!(self.state, PersonState::Account { is_disabled: true, .. })
+    }
+
+    pub(super) fn is_invited(&self) -> bool {
+        matches!(self.state, PersonState::Invited { .. })
+    }
+}
+
+impl CurrentPeople {
+    /// Reads the list. It loads no account.
+    pub(super) async fn read(context: &AdminContext, domain: &str) -> OperationResult<Self> {
+        let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
+        let groups = context.groups(domain, None, TABLE_GROUPS_MAX + 1).await?;
+        if groups.len() > TABLE_GROUPS_MAX {
+            return Err(too_large(domain, TABLE_GROUPS_MAX, "groups"));
+        }
+        let groups = groups.into_iter().collect();
+        let mut list = Self { host, people: BTreeMap::new(), groups, single_invitations: BTreeMap::new() };
+        // The invitations are read first, so that somebody who uses one meanwhile is not missed.
+        let invitations = all_invitations(context, &list.host, None).await?;
+        list.read_accounts(context).await?;
+        list.read_members(context).await?;
+        for invitation in invitations {
+            list.add_invited(invitation);
+        }
+        Ok(list)
+    }
+
+    async fn read_accounts(&mut self, context: &AdminContext) -> OperationResult<()> {
+        let domain = self.host.as_str();
+        let listed = context.administration.accounts(Some(domain), None, SHEET_PEOPLE_MAX + 1).await;
+        let listed = listed.map_err(ControlError::unexpected)?;
+        if listed.len() > SHEET_PEOPLE_MAX {
+            return Err(too_large(domain, SHEET_PEOPLE_MAX, "accounts"));
+        }
+        let accounts: Vec<BareJid> =
+            listed.iter().filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
+        for batch in accounts.chunks(WALK_PAGE_SIZE) {
+            let people = try_join_all(batch.iter().map(|account| read_account(context, account))).await?;
+            for person in people.into_iter().flatten() {
+                self.people.insert(person.jid.local().unwrap_or_default().to_owned(), person);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_members(&mut self, context: &AdminContext) -> OperationResult<()> {
+        for (id, head) in &self.groups {
+            if !is_listed(head) {
+                continue;
+            }
+            let stored = context.group(&self.group_address(id)?).await?;
+            for (username, _) in stored.members() {
+                if let Some(person) = self.people.get_mut(username) {
+                    person.groups.insert(id.clone());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_invited(&mut self, invitation: InvitationSummary) {
+        let mut groups = BTreeSet::new();
+        for (id, reference) in stored_references(&invitation) {
+            if self.groups.get(id).is_some_and(|head| is_reference_to(reference, id, head) && is_listed(head))
+            {
+                groups.insert(id.to_owned());
+            }
+        }
+        let InvitationSummary { id, name: Some(username), full_name, token, ends, .. } = invitation else {
+            return;
+        };
+        let Ok(jid) = BareJid::new(Some(&username), self.host.as_str()) else { return };
+        let Some(token) = token else {
+            self.single_invitations.insert(username, id);
+            return;
+        };
+        let state = PersonState::Invited { id, token, ends };
+        self.people.entry(username).or_insert(CurrentPerson { jid, name: full_name, groups, state });
+    }
+
+    /// The address of the group with this id.
+    pub(super) fn group_address(&self, id: &str) -> OperationResult<BareJid> {
+        BareJid::new(Some(id), self.host.as_str()).map_err(ControlError::unexpected)
+    }
+
+    /// The groups as the cells of a file name them.
+    pub(super) fn group_lookup(&self) -> DomainGroups {
+        DomainGroups::new(self.host.as_str(), &Vec::from_iter(self.groups.clone()))
+    }
+}
+
+fn too_large(domain: &str, limit: usize, things: &str) -> ControlError {
+    ControlError::refused(format!(
+        "{domain} has more than {limit} {things}, which is too many for one spreadsheet"
+    ))
+}
+
+/// Reads an account without its groups. `None` if it was just removed.
+async fn read_account(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<CurrentPerson>> {
+    let mut queries = ProfileSummary::queries();
+    queries.push(StoreQuery::Record { collection: collection::STATE, key: DISABLED.into() });
+    let mut results = context.read_with_retry(&EntityKey::User(jid.clone()), queries).await?;
+    let is_disabled = matches!(results.pop(), Some(QueryResult::Record(Some(_))));
+    let Some(ProfileSummary { full_name, nickname, .. }) = ProfileSummary::read(results) else {
+        return Ok(None);
+    };
+    let has_own_nickname = full_name.is_some() && nickname.is_some() && nickname != full_name;
+    Ok(Some(CurrentPerson {
+        jid: jid.clone(),
+        name: full_name.or(nickname),
+        groups: BTreeSet::new(),
+        state: PersonState::Account { is_disabled, has_own_nickname },
+    }))
+}

@@ -1,0 +1,17 @@
+//! `stentor sheet`: a spreadsheet as the list of a domain's people.
+//!
+//! `current.rs` reads the list that the server has. `plan.rs` compares a file with it, without changing anything, and
+//! `apply.rs` makes the planned changes. A preview and the import that applies it both plan, and the preview's code
+//! proves that they came to the same changes.
+
+mod apply;
+mod current;
+mod export;
+mod import;
+mod plan;
+mod report;
+mod rows;
+
+pub use export::{Export, SheetExport};
+pub use import::{DEFAULT_DAYS, Import};
+pub use report::{SheetMove, SheetNewcomer, SheetPerson, SheetRename, SheetReport};

@@ -1,0 +1,150 @@
+//! The changes of an import, as people read them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::operations::bulk::BadRow;
+use crate::{ControlError, OperationResult};
+
+/// The changes that a spreadsheet makes to the list of people. No list of people in it is shortened.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SheetReport {
+    /// False for a preview.
+    pub is_applied: bool,
+    /// The value of `apply` that makes these changes. `null` if the file has bad rows.
+    pub code: Option<String>,
+    /// The domain of the people.
+    pub host: String,
+    /// The people who get an account or an invitation.
+    pub added: Vec<SheetNewcomer>,
+    /// The people who get another name.
+    pub renamed: Vec<SheetRename>,
+    /// The people who join or leave groups.
+    pub moved: Vec<SheetMove>,
+    /// The accounts that are disabled, because the file does not have them.
+    pub disabled: Vec<SheetPerson>,
+    /// The invited people whose invitations are deleted, because the file does not have them.
+    pub uninvited: Vec<SheetPerson>,
+    /// The names of the groups that are created.
+    pub new_groups: Vec<String>,
+    /// The number of rows that change nothing.
+    pub unchanged: u64,
+    /// The warnings. They do not stop the import.
+    pub warnings: Vec<String>,
+    /// The number of bad rows. A file with one changes nothing.
+    pub bad_rows: u64,
+    /// The first 1,000 bad rows.
+    pub bad: Vec<BadRow>,
+}
+
+/// A person in the list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SheetPerson {
+    /// The person's address.
+    pub jid: String,
+    /// The person's name.
+    pub name: Option<String>,
+}
+
+/// A person who is added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SheetNewcomer {
+    /// The person.
+    #[serde(flatten)]
+    pub person: SheetPerson,
+    /// The names of the person's groups.
+    pub groups: Vec<String>,
+    /// True if the person gets an invitation, and false for an account.
+    pub is_invited: bool,
+}
+
+/// A person who gets another name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SheetRename {
+    /// The person, with the new name.
+    #[serde(flatten)]
+    pub person: SheetPerson,
+    /// The name before the import.
+    pub old_name: Option<String>,
+}
+
+/// A person who joins or leaves groups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SheetMove {
+    /// The person.
+    #[serde(flatten)]
+    pub person: SheetPerson,
+    /// The names of the groups that the person leaves.
+    pub leaves: Vec<String>,
+    /// The names of the groups that the person joins.
+    pub joins: Vec<String>,
+}
+
+impl SheetPerson {
+    fn describe(&self) -> String {
+        match &self.name {
+            Some(name) => format!("{name} ({})", self.jid),
+            None => self.jid.clone(),
+        }
+    }
+}
+
+impl SheetReport {
+    /// True if the import changes anything.
+    pub fn has_changes(&self) -> bool {
+        let people = [
+            self.added.len(),
+            self.renamed.len(),
+            self.moved.len(),
+            self.disabled.len(),
+            self.uninvited.len(),
+        ];
+        people.into_iter().any(|count| count > 0)
+    }
+
+    /// A short hash of everything that the report shows.
+    pub(super) fn digest(&self) -> OperationResult<String> {
+        let json = serde_json::to_vec(self).map_err(ControlError::unexpected)?;
+        Ok(format!("{:.16}", data_encoding::HEXLOWER.encode(&Sha256::digest(json))))
+    }
+
+    /// One line for each change, warning and bad row, and then the sums.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let list = |groups: &[String]| if groups.is_empty() { "-".to_owned() } else { groups.join("; ") };
+        let mut lines: Vec<String> =
+            self.new_groups.iter().map(|name| format!("create the group {name}")).collect();
+        for SheetNewcomer { person, groups, is_invited } in &self.added {
+            let verb = if *is_invited { "invite" } else { "create" };
+            lines.push(format!("{verb} {}, groups: {}", person.describe(), list(groups)));
+        }
+        for SheetRename { person, old_name } in &self.renamed {
+            lines.push(format!("rename {}, was: {}", person.describe(), old_name.as_deref().unwrap_or("-")));
+        }
+        for SheetMove { person, leaves, joins } in &self.moved {
+            lines.push(format!(
+                "move {}, leaves: {}, joins: {}",
+                person.describe(),
+                list(leaves),
+                list(joins)
+            ));
+        }
+        lines.extend(self.disabled.iter().map(|person| format!("disable {}", person.describe())));
+        lines.extend(
+            self.uninvited.iter().map(|person| format!("delete the invitation of {}", person.describe())),
+        );
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
+        lines.extend(self.bad.iter().map(BadRow::describe));
+        lines.push(format!(
+            "added: {}; renamed: {}; moved: {}; disabled: {}; invitations deleted: {}; unchanged: {}; bad rows: {}",
+            self.added.len(),
+            self.renamed.len(),
+            self.moved.len(),
+            self.disabled.len(),
+            self.uninvited.len(),
+            self.unchanged,
+            self.bad_rows
+        ));
+        lines
+    }
+}
