@@ -28,6 +28,7 @@ async function story(step) {
   step("the link logs in once");
 
   await press(page, "Invite somebody");
+  await fill(page, { note: "For <b>Tybalt</b>" });
   await fits(page, "invite");
   await press(page, "Invite somebody");
   await fits(page, "invited");
@@ -71,7 +72,7 @@ async function story(step) {
   await fits(page, "banned");
   step("the account is banned, after a dry run");
 
-  await page.goto(new URL("/console/do/user.bulk", link).href);
+  await page.goto(new URL("/console/spreadsheet", link).href);
   const choose = (bytes) => page.$eval("[type=file]", (chooser, content) => {
     const chosen = new DataTransfer();
     chosen.items.add(new File([Uint8Array.from(content)], "staff.csv"));

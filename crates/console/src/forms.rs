@@ -16,7 +16,7 @@ use crate::humanize::sentence;
 use crate::inputs::{FieldOption, FormContext, FormInput};
 use crate::layout::error_status;
 use crate::limits::FLASH_BYTES_MAX;
-use crate::pages::{OPERATIONS_PATH, section_of};
+use crate::pages::{OPERATIONS_PATH, joining, section_of};
 use crate::request::{ConsoleRequest, FormValues, too_large};
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
 use crate::{custom_output, generic_output, titles};
@@ -172,6 +172,9 @@ pub(crate) async fn show(
     may_run: bool,
 ) -> OperationResult<FormOutcome> {
     let entry = require_allowed(request, entry)?;
+    if let Some(page) = joining::show_form(request, entry, may_run).await? {
+        return Ok(FormOutcome::Page(StatusCode::OK, Box::new(page)));
+    }
     let values = &request.query;
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();
     let is_complete = required.iter().all(|field| !values.get(&field.name).is_empty());
@@ -194,6 +197,9 @@ pub(crate) async fn submit(
     entry: &'static OperationEntry,
     mut values: FormValues,
 ) -> FormOutcome {
+    if let Some(outcome) = joining::submit_form(request, entry, &values).await {
+        return outcome;
+    }
     let form_context = FormContext::load(request, entry, &values).await;
     let edits = form_context.current_values().map(|current| current.compare(&values)).unwrap_or_default();
     // These fields are not saved, and show their current values if the form comes back.

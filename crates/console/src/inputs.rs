@@ -1,9 +1,7 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
-use stentor_admin::operations::{group_list, groups, invitations, user_list};
-use stentor_admin::{
-    AdminRole, CallerIdentity, FieldKind, InputField, Operation, OperationEntry, OperationResult,
-};
+use stentor_admin::operations::{group_list, user_list};
+use stentor_admin::{FieldKind, InputField, OperationEntry, OperationResult};
 
 use crate::edits::CurrentValues;
 use crate::humanize::{label, sentence};
@@ -35,8 +33,6 @@ pub(crate) struct FormContext {
     pub accounts: Vec<FieldOption>,
     /// The first groups of that domain, if a field takes several.
     groups: Vec<FieldOption>,
-    /// The fields for which the person's role allows no value.
-    forbidden_fields: Vec<&'static str>,
     /// The current values, if the form edits some. The error says why they could not be read.
     pub current: OperationResult<Option<CurrentValues>>,
 }
@@ -59,7 +55,6 @@ impl FormContext {
             is_named: named.is_some(),
             accounts: Vec::new(),
             groups: Vec::new(),
-            forbidden_fields: forbidden_fields(request, entry),
             current,
         };
         let is_new = matches!(entry.metadata.name, "user.add" | "group.remove");
@@ -91,7 +86,7 @@ impl FormContext {
             // It is offered after the server has refused the form.
             "force" => values.contains("_proof"),
             "host" => self.domains.len() != 1,
-            name => !HIDDEN_FIELDS.iter().chain(&self.forbidden_fields).any(|hidden| *hidden == name),
+            name => !HIDDEN_FIELDS.contains(&name),
         };
         fields.into_iter().filter(is_shown).map(|field| self.input(field, values)).collect()
     }
@@ -138,23 +133,6 @@ impl FormContext {
         let boxes = offered.into_iter().map(with_state).collect();
         FormInput { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
     }
-}
-
-/// The fields of an operation that need more rights than the person has.
-fn forbidden_fields(request: &ConsoleRequest, entry: &OperationEntry) -> Vec<&'static str> {
-    let mut fields = Vec::new();
-    if entry.metadata.name != invitations::Invite::METADATA.name {
-        return fields;
-    }
-    if !request.may_call(&groups::Add::METADATA) {
-        fields.push("groups");
-    }
-    // A moderator can invite only in the name of their own account.
-    let has_account = matches!(request.caller.identity, CallerIdentity::Account(_));
-    if request.caller.role < AdminRole::Administer && !has_account {
-        fields.push("contact");
-    }
-    fields
 }
 
 /// The first accounts of a host, or of all hosts if `host` is empty.

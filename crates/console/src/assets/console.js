@@ -103,6 +103,11 @@ function offerCopy(button) {
   });
 }
 
+function offerPrint(button) {
+  button.hidden = !document.querySelector(".slips");
+  button.addEventListener("click", () => window.print());
+}
+
 // Puts the text of a file into its field. Spreadsheets also save UTF-16. An older encoding cannot be told from the bytes.
 function offerFile(chooser) {
   chooser.hidden = false;
@@ -139,6 +144,7 @@ each("[data-people]", suggestPeople);
 each("time[datetime]", showLocalTime);
 each("[data-all]", offerAll);
 each("[data-copy]", offerCopy);
+each("[data-print]", offerPrint);
 each("[data-fill]", offerFile);
 each("form[method=post]", sendOnce);
 each("form[data-submit]", (form) => form.requestSubmit());

@@ -4,8 +4,8 @@ use stentor_admin::inputs::AccountJid;
 use stentor_admin::operations::contacts::{self, AddressEntry};
 use stentor_admin::operations::user_list::{self, UserDetails};
 use stentor_admin::operations::{
-    administrators, archives, ban, bulk, devices, files, invitations, memberships, nodes, password_reset,
-    profiles, push, sessions, trace, user_export, users,
+    administrators, archives, ban, devices, files, invitations, memberships, nodes, password_reset, profiles,
+    push, sessions, sheet, trace, user_export, users,
 };
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage};
 
@@ -91,7 +91,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     );
     page.set_actions([
         Some(PageLink::new("Export CSV", export_url(&user_list::List::METADATA, &[("host", host)]))),
-        request.action("Import CSV", &bulk::Bulk::METADATA, &[("host", host)]),
+        request.action("Import CSV", &sheet::Import::METADATA, &[("host", host)]),
         request.action("Create an account", &users::Add::METADATA, &[("_domain", host)]),
         request
             .action("Invite somebody", &invitations::Invite::METADATA, &[("host", host)])

@@ -7,6 +7,7 @@ mod backups;
 mod domains;
 mod groups;
 mod integrations;
+pub(crate) mod joining;
 mod moderation;
 mod operations;
 mod overview;
@@ -26,6 +27,7 @@ const ACCOUNTS: &str = "/console/accounts";
 const GROUPS: &str = "/console/groups";
 const ROOMS: &str = "/console/rooms";
 const INVITATIONS: &str = "/console/invitations";
+const SPREADSHEET: &str = "/console/spreadsheet";
 const REPORTS: &str = "/console/reports";
 const SESSIONS: &str = "/console/sessions";
 const SPACE: &str = "/console/space";
@@ -107,6 +109,12 @@ static MENU: &[(&str, &[MenuEntry])] = &[
                 "Invitations",
                 &ops::invitation_list::List::METADATA,
                 "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5",
+            ),
+            entry(
+                SPREADSHEET,
+                "Spreadsheet",
+                &ops::sheet::Export::METADATA,
+                "M3 4h14v12H3zM3 8h14M3 12h14M8 4v12",
             ),
             entry(REPORTS, "Reports", &ops::reports::List::METADATA, "M5 18V3h11l-2.5 4 2.5 4H5"),
             entry(SESSIONS, "Sessions", &ops::sessions::List::METADATA, "M6 2.5h8v15H6zM9.5 15h1"),
@@ -219,7 +227,8 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (GROUPS, group) => groups::detail_page(request, group).await,
         (ROOMS, "") => rooms::list(request).await,
         (ROOMS, room) => rooms::detail_page(request, room).await,
-        (INVITATIONS, _) => moderation::invitations(request).await,
+        (INVITATIONS, _) => joining::invitation_list(request).await,
+        (SPREADSHEET, _) => Ok(joining::spreadsheet(request).await),
         (REPORTS, _) => moderation::reports(request).await,
         (SESSIONS, _) => usage::sessions(request).await,
         (SPACE, _) => usage::space(request).await,

@@ -1,46 +1,16 @@
-//! The open invitations, and the reports of users.
+//! The reports of users.
 
 use stentor_admin::inputs::exact_address;
-use stentor_admin::operations::invitation_list::{self, InvitationEntry};
 use stentor_admin::operations::reports::{self, ReportEntry};
-use stentor_admin::operations::{ban, ban_list, invitations, trace, welcome};
+use stentor_admin::operations::{ban, ban_list, trace};
 use stentor_admin::{CursorPage, Operation, OperationResult, PageCursor};
 
-use super::{INVITATIONS, REPORTS, accounts};
+use super::{REPORTS, accounts};
 use crate::humanize::capital;
 use crate::limits::PAGE_ROWS;
 use crate::people::with_people;
 use crate::request::{ConsoleRequest, parse_optional};
 use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell};
-
-pub(super) async fn invitations(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&invitation_list::List::METADATA)?;
-    let input = invitation_list::List {
-        host: parse_optional("host", request.parameter("domain"))?,
-        contact: None,
-        after: parse_optional("after", request.parameter("after"))?,
-        limit: Some(PAGE_ROWS as u16),
-    };
-    let CursorPage { entries, position: PageCursor { next }, .. } = request.call(&input).await?;
-    let mut table = TableCard::new("", &["For", "Invited by", "Expires"], "There are no open invitations.");
-    for InvitationEntry { id, host, name, contact, ends, .. } in entries {
-        let host = host.unwrap_or_default();
-        let guest = name.map_or(format!("any name at {host}"), |name| format!("{name}@{host}"));
-        let contact = contact.as_deref().map_or(TableCell::text("an administrator"), accounts::link);
-        let revoke = request.action("Delete", &invitation_list::Revoke::METADATA, &[("id", &id)]);
-        table.add(vec![TableCell::text(guest), contact, TableCell::time(&ends)], [revoke]);
-    }
-    table.pages = request.paging_links(next.as_deref());
-    let mut page = ConsolePage::new(INVITATIONS, "Invitations");
-    page.intro = "Invitations that have not been used yet. The server does not store their links.".to_owned();
-    let host = [("host", request.parameter("domain"))];
-    page.set_actions([
-        request.action("Welcome message", &welcome::Change::METADATA, &host),
-        request.action("Invite somebody", &invitations::Invite::METADATA, &host).map(PageLink::main),
-    ]);
-    page.add(with_people(request, table).await?);
-    Ok(page)
-}
 
 pub(super) async fn reports(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     request.caller.require_role(&reports::List::METADATA)?;
