@@ -18,6 +18,8 @@ const PUBLIC_IP: &str = "192.0.2.10";
 const PRIVATE_IP: &str = "192.168.1.5";
 /// The address of an interface that is listed first, as a bridge for containers may be.
 const BRIDGE_IP: &str = "172.17.0.1";
+/// The name of the public address in dynamic DNS.
+const PUBLIC_NAME: &str = "home.example.net";
 /// A timeout that only stops tests that would hang.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -41,7 +43,8 @@ impl NatMachine {
             require(program).expect("it is installed");
         }
         let folder = TempDir::new().expect("a folder");
-        fs::write(folder.path().join("hosts"), format!("{domain_ip} {DOMAIN}\n")).expect("written");
+        fs::write(folder.path().join("hosts"), format!("{domain_ip} {DOMAIN}\n{PUBLIC_IP} {PUBLIC_NAME}\n"))
+            .expect("written");
         let script = format!(
             "mount --bind hosts /etc/hosts
              ip link set lo up
@@ -121,6 +124,21 @@ fn relays_behind_nat_reach_each_other_and_no_other_private_address() {
         let refused = machine.run_turn_client(&["-e", peer]);
         assert!(refused.contains("error 403"), "{peer}: {refused}");
     }
+}
+
+#[test]
+#[ignore = "needs coturn, namespaces"]
+fn relays_follow_a_name_in_dynamic_dns_after_a_restart() {
+    const NEXT_IP: &str = "203.0.113.99";
+    let Some(machine) = NatMachine::start(PRIVATE_IP) else { return };
+    let config = machine.set_up(&["--public-ip", PUBLIC_NAME]);
+    let coturn = machine.start_coturn(&config);
+    machine.expect_check(0, &format!("allocated a relay at {PUBLIC_IP}:"));
+    drop(coturn);
+    let hosts = format!("{PRIVATE_IP} {DOMAIN}\n{NEXT_IP} {PUBLIC_NAME}\n");
+    fs::write(machine.folder.path().join("hosts"), hosts).expect("written");
+    let _coturn = machine.start_coturn(&config);
+    machine.expect_check(0, &format!("allocated a relay at {NEXT_IP}:"));
 }
 
 #[test]

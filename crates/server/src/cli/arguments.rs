@@ -206,9 +206,9 @@ pub struct SetupArguments {
     /// Configure coturn on this machine as the STUN and TURN server for calls
     #[arg(long)]
     pub calls: bool,
-    /// The public IP address of this machine, if it is behind NAT. Clients send the media of relayed calls there
+    /// The public IP address of this machine, or its name in dynamic DNS, if it is behind NAT. Clients send the media of relayed calls there
     #[arg(long, value_name = "ADDRESS", requires = "calls")]
-    pub public_ip: Option<std::net::IpAddr>,
+    pub public_ip: Option<super::public_address::PublicAddress>,
     /// The address to which NAT forwards the public one [default: the address of the default route's interface]
     #[arg(long, value_name = "ADDRESS", requires = "public_ip")]
     pub private_ip: Option<std::net::IpAddr>,

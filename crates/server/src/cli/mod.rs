@@ -10,6 +10,7 @@ mod manual;
 mod own_address;
 mod progress;
 mod proxy;
+mod public_address;
 mod restore;
 mod restore_folder;
 mod script;

@@ -52,6 +52,7 @@ pub(super) fn run(
         } else {
             calls_steps.push("Start coturn with its new configuration, or restart it.".to_owned());
         }
+        calls_steps.extend(calls::notices(&config, arguments));
         calls_steps
             .push(format!("For calls, open the ports {}. Then run `stentor check calls`.", calls::PORTS));
     }
@@ -171,7 +172,7 @@ fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Resul
         backups::edit_config(&mut document, config)?;
     }
     if arguments.calls {
-        calls::edit_config(&mut document, config, &arguments.domain)?;
+        calls::edit_config(&mut document, config, arguments)?;
     }
     Ok(document.to_string())
 }

@@ -48,6 +48,7 @@ mod scripts;
 mod service;
 mod sessions;
 mod settings;
+mod setup_calls;
 mod sheet;
 mod stores;
 mod storms;

@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 use super::{INSTALLED_COTURN_CONFIG, replace, set, to_failure};
 use crate::cli::arguments::SetupArguments;
 use crate::cli::own_address::{own_ipv4, own_ipv6};
+use crate::cli::public_address::PublicAddress;
 use crate::wiring;
 
 /// The ports of [`SETTINGS`], for the operator.
@@ -28,24 +29,72 @@ const SETTINGS: &str = include_str!("coturn.conf");
 const PACKAGE_DEFAULTS: [&str; 4] =
     ["syslog", "no-rfc5780", "no-stun-backward-compatibility", "response-origin-only-with-rfc5780"];
 
-/// Adds the servers and the secret's file to `[calls]`, unless they are set.
-pub(super) fn edit_config(document: &mut DocumentMut, config: &Config, domain: &str) -> Result<(), String> {
-    if config.calls.servers.is_empty() {
-        // The domain itself may point to a web server on another machine.
-        let public_url = config.web.public_url.as_deref().and_then(|text| url::Url::parse(text).ok());
-        let host = public_url.as_ref().and_then(url::Url::host_str).unwrap_or(domain);
-        let host = idna::domain_to_ascii(host).unwrap_or_else(|_| host.to_owned());
-        let servers = [
-            format!("stun:{host}:3478"),
-            format!("turn:{host}:3478?transport=udp"),
-            format!("turn:{host}:3478?transport=tcp"),
-        ];
-        set(document, "calls", "servers", Array::from_iter(servers))?;
+/// Adds the servers and the secret's file to `[calls]`, unless they are set. Servers that an earlier run wrote for
+/// another domain are replaced.
+pub(super) fn edit_config(
+    document: &mut DocumentMut,
+    config: &Config,
+    arguments: &SetupArguments,
+) -> Result<(), String> {
+    let domain = &arguments.domain;
+    // With `--agree`, the same run makes it the first domain.
+    if !arguments.agree && !config.hosts.iter().any(|host| host.domain == *domain) {
+        let domains: Vec<&str> = config.hosts.iter().map(|host| host.domain.as_str()).collect();
+        return Err(format!(
+            "{domain} is not a domain in this server's configuration, so nothing was changed. Pass one of these: {}. \
+             To set up a new server with {domain}, add --agree",
+            domains.join(", ")
+        ));
+    }
+    let coturn_config = Zeroizing::new(fs::read_to_string(&arguments.coturn_config).unwrap_or_default());
+    let earlier_domain = coturn_config.lines().find_map(|line| line.strip_prefix("realm="));
+    let is_generated = earlier_domain.is_some_and(|earlier| has_servers(config, earlier));
+    if config.calls.servers.is_empty() || is_generated {
+        set(document, "calls", "servers", Array::from_iter(servers(config, domain)))?;
     }
     if config.calls.secret_file.is_none() {
         set(document, "calls", "secret_file", SECRET)?;
     }
     Ok(())
+}
+
+/// The value of `calls.servers` for coturn on the machine of this domain.
+fn servers(config: &Config, domain: &str) -> [String; 3] {
+    // The domain itself may point to a web server on another machine.
+    let public_url = config.web.public_url.as_deref().and_then(|text| url::Url::parse(text).ok());
+    let host = public_url.as_ref().and_then(url::Url::host_str).unwrap_or(domain);
+    let host = idna::domain_to_ascii(host).unwrap_or_else(|_| host.to_owned());
+    [
+        format!("stun:{host}:3478"),
+        format!("turn:{host}:3478?transport=udp"),
+        format!("turn:{host}:3478?transport=tcp"),
+    ]
+}
+
+/// True if `calls.servers` has the value that this command writes for this domain.
+fn has_servers(config: &Config, domain: &str) -> bool {
+    // A parsed server also names the default transport.
+    let short_uri = |uri: String| uri.trim_end_matches("?transport=udp").to_owned();
+    let configured = config.calls.servers.iter().map(ToString::to_string);
+    configured.map(short_uri).eq(servers(config, domain).map(short_uri))
+}
+
+/// The sentences that tell the operator what is left to do or to check. `config` is the new configuration.
+pub(super) fn notices(config: &Config, arguments: &SetupArguments) -> Vec<String> {
+    let mut notices = Vec::new();
+    if !has_servers(config, &arguments.domain) {
+        let kept: Vec<String> = config.calls.servers.iter().map(ToString::to_string).collect();
+        notices.push(format!(
+            "calls.servers was kept: {}. If that is not this machine, remove the setting, and run the command again.",
+            kept.join(", ")
+        ));
+    }
+    if let Some(PublicAddress::Name(name)) = &arguments.public_ip {
+        notices.push(format!(
+            "coturn looks up {name} when it starts. Let your dynamic DNS client restart coturn after each change."
+        ));
+    }
+    notices
 }
 
 /// Fails if coturn's configuration cannot be written, or has settings of the operator that would be lost.
@@ -78,8 +127,9 @@ pub(super) fn write_coturn_config(config: &Config, arguments: &SetupArguments) -
     let calls = wiring::call_servers(config).map_err(|error| to_failure(error.to_string()))?;
     let secret = String::from_utf8_lossy(calls.secret.as_deref().unwrap_or_default());
     let mut options = vec![("realm", arguments.domain.clone()), ("static-auth-secret", secret.into_owned())];
-    if let Some(public) = arguments.public_ip {
-        let own_address = if public.is_ipv4() { own_ipv4 } else { own_ipv6 };
+    if let Some(public) = &arguments.public_ip {
+        let own_address =
+            if matches!(public, PublicAddress::Fixed(IpAddr::V6(_))) { own_ipv6 } else { own_ipv4 };
         options.extend(nat_options(public, arguments.private_ip.or_else(own_address)));
     }
     let path = &arguments.coturn_config;
@@ -94,10 +144,10 @@ pub(super) fn write_coturn_config(config: &Config, arguments: &SetupArguments) -
 /// coturn translates a peer with the public address back to a private one, which [`SETTINGS`] denies. The pair of
 /// addresses says which one that is, and allows it, so that two relays reach each other. The public address alone
 /// makes coturn announce it for every relay, even after the machine's address has changed.
-fn nat_options(public: IpAddr, private: Option<IpAddr>) -> Vec<(&'static str, String)> {
+fn nat_options(public: &PublicAddress, private: Option<IpAddr>) -> Vec<(&'static str, String)> {
     let mut options = vec![("external-ip", public.to_string())];
     if let Some(private) = private
-        && private != public
+        && PublicAddress::Fixed(private) != *public
     {
         options.push(("external-ip", format!("{public}/{private}")));
     }
@@ -132,7 +182,7 @@ mod tests {
     #[test]
     fn new_public_address_replaces_both_lines_of_the_old_one() {
         let options =
-            |public: &str, private: &str| nat_options(public.parse().unwrap(), private.parse().ok());
+            |public: &str, private: &str| nat_options(&public.parse().unwrap(), private.parse().ok());
         let first = merge_options("", &options("192.0.2.10", "10.0.0.5"));
         assert!(first.contains("\nexternal-ip=192.0.2.10\nexternal-ip=192.0.2.10/10.0.0.5\n"), "{first}");
         let second = merge_options(&first, &options("192.0.2.11", "192.0.2.11"));
