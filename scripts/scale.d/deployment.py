@@ -67,14 +67,20 @@ class Member:
 
     def accounts(self, after: str) -> list[Any]:
         """One page of `stentor user list`, from the control socket. The command itself reads all pages."""
-        request = {"version": 1, "request": {"user-list": {"host": DOMAIN, "after": after}}}
+        return list(self.control({"user-list": {"host": DOMAIN, "after": after}})["users"]["entries"])
+
+    def call(self, operation: str, **fields: object) -> Any:
+        """The output of an operation."""
+        return self.control({"call": {"operation": operation, "input": fields}})
+
+    def control(self, request: dict[str, Any]) -> Any:
         with socket.socket(socket.AF_UNIX) as control:
             control.connect(str(self.server.folder / "data/control.sock"))
-            control.sendall(json.dumps(request).encode() + b"\n")
-            reply = json.loads(control.makefile("rb").readline())
+            control.sendall(json.dumps({"version": 1, "request": request}).encode() + b"\n")
+            reply = next(line for line in map(json.loads, control.makefile("rb")) if "progress" not in line)
         if "error" in reply:
-            raise Failed(f"user list: {reply['error']}")
-        return list(reply["response"]["users"]["entries"])
+            raise Failed(f"{request}: {reply['error']}")
+        return reply["response"]
 
     def kill(self) -> None:
         if self.server.process:

@@ -18,6 +18,8 @@ class Sizes:
     members: int
     subscribers: int
     receivers: int
+    # The rooms of one account.
+    orders: int
     # Messages a second beside a backup, a removal or searches.
     rate: int
     # The length of a usual measurement.
@@ -34,10 +36,10 @@ class Sizes:
 FULL = Sizes(
     accounts=2_000_000, active=20_000, rooms=1_000_000, entries=1_000_000, logins=10_000, storm=500, sessions=60_000,
     members=6, subscribers=1_000, receivers=50_000, rate=400, seconds=10, duration=600, rest_seconds=60, repeat=3,
-    is_small=False,
+    orders=20_000, is_small=False,
 )
 SMALL = Sizes(
     accounts=4_000, active=220, rooms=2_000, entries=5_000, logins=100, storm=20, sessions=130,
     members=3, subscribers=20, receivers=1_200, rate=40, seconds=2, duration=5, rest_seconds=1, repeat=1,
-    is_small=True,
+    orders=100, is_small=True,
 )
