@@ -62,6 +62,8 @@ pub struct HostConfig {
     pub users_invite: bool,
     /// True if users may delete their own accounts.
     pub users_delete_account: bool,
+    /// True if nothing passes between this host and the hosts of other tenants.
+    pub sealed: bool,
     /// True if clients may log in without an account (XEP-0175).
     pub anonymous: bool,
     /// True if the server refuses a new account name that looks like the name of an existing account.
@@ -112,6 +114,7 @@ impl Default for HostConfig {
             registration: RegistrationPolicy::default(),
             users_invite: false,
             users_delete_account: true,
+            sealed: false,
             anonymous: false,
             refuse_lookalikes: false,
             removed_name_days: 36_500,
@@ -175,6 +178,7 @@ impl ConfigSection for HostConfig {
             "users_delete_account",
             &FieldBinding(|host: &mut Self| &mut host.users_delete_account, BoolRule),
         ),
+        live("sealed", &FieldBinding(|host: &mut Self| &mut host.sealed, BoolRule)),
         live("anonymous", &FieldBinding(|host: &mut Self| &mut host.anonymous, BoolRule)),
         live("refuse_lookalikes", &FieldBinding(|host: &mut Self| &mut host.refuse_lookalikes, BoolRule)),
         live(

@@ -98,6 +98,8 @@ pub(crate) enum Rule {
     NoStrangers,
     /// The domain [`Domain::Tenant`] is closed.
     TenantClosed,
+    /// The domain [`Domain::Tenant`] is sealed.
+    TenantSealed,
     BlockListed(Person),
     /// The person is banned from [`Domain::Home`].
     Banned(Person),
@@ -412,6 +414,11 @@ impl Action {
     /// The name of the variant.
     pub(crate) fn name(&self) -> String {
         format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+
+    /// True if the action can change whom the operator keeps apart.
+    pub(crate) fn may_move_boundaries(&self) -> bool {
+        matches!(self, Self::SetRule { rule: Rule::TenantSealed, .. })
     }
 
     /// The device that sends the action's stanza. It has to be online.

@@ -34,6 +34,7 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
     (50, 3, |random| Action::GroupMember { account: random.person(), is_on: random.chance(70) }),
     (15, 1, |random| random.set_rule(Rule::NoStrangers)),
     (15, 1, |random| random.set_rule(Rule::TenantClosed)),
+    (15, 2, |random| random.set_rule(Rule::TenantSealed)),
     (15, 2, |random| random.set_rule_for(Rule::BlockListed)),
     (15, 2, |random| random.set_rule_for(Rule::Banned)),
     (20, 2, |random| random.set_rule_for(Rule::ScriptRefusesEntry)),

@@ -5,11 +5,13 @@
 //! - `model/` says what may happen and what must happen. `driver/` makes it happen on the server.
 //! - `run.rs` and `channels.rs` compare the two, and `shrink.rs` shortens a scenario that fails.
 //! - `races.rs` lets two actions overlap, with a takeover between them.
-//! - `planted.rs` proves that the checker finds bugs. `regressions.rs` has scenarios that few seeds contain.
+//! - `planted.rs` proves that the checker finds bugs. `regressions.rs` and `boundaries.rs` have scenarios that few
+//!   seeds contain.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that panics has failed")]
 
 mod actions;
+mod boundaries;
 mod cast;
 mod channels;
 mod driver;

@@ -160,8 +160,11 @@ impl User {
         all.iter().filter(move |feature| host.is_some_and(feature.is_enabled))
     }
 
-    /// The error with which a ban, a feature or the rule about non-contacts refuses a stanza, if one does.
+    /// The error with which a boundary, a ban, a feature or the rule about non-contacts refuses a stanza, if one does.
     pub(crate) fn check_guards(&self, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
+        if let Some(error) = self.check_boundaries(direction, stanza) {
+            return Some(error);
+        }
         if direction == StanzaDirection::Sent && self.hosts.is_blocked_by_ban(stanza) {
             return Some(stentor_xmpp::StanzaCondition::Forbidden.into());
         }

@@ -8,6 +8,7 @@
 
 mod account;
 mod admin_tasks;
+mod boundaries;
 mod contacts;
 mod fact;
 mod feature;
@@ -98,6 +99,8 @@ pub struct User {
     host: Option<Arc<HostProfile>>,
     /// True if its host is closed, or is not served.
     is_closed: bool,
+    /// True from a reload that seals or unseals somebody whom a client sees, until the next event.
+    are_seals_changed: bool,
     /// `None` if the account does not exist. Then everything is refused.
     account: Option<AccountMetadata>,
     /// An operator has disabled the account.
@@ -167,6 +170,7 @@ impl Entity for User {
         let delivery = ReliableDelivery::new(key.clone(), hosts.injected_bugs);
         let user = Self {
             is_closed: hosts.is_closed(jid.domain()),
+            are_seals_changed: false,
             key,
             epoch,
             jid,
@@ -237,6 +241,7 @@ impl Entity for User {
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
+        self.are_seals_changed |= self.has_other_seals(hosts);
         self.host = hosts.get(self.jid.domain()).cloned();
         self.is_closed = hosts.is_closed(self.jid.domain());
         self.hosts = Arc::clone(hosts);
@@ -326,6 +331,7 @@ impl User {
             }
         }
         self.end_sessions_if_closed(now, effects);
+        self.apply_seals(now, effects);
         self.respond_to_room_pings(effects);
         self.bounce_rejected(now, effects);
         self.end_overrun(now, effects);

@@ -65,7 +65,8 @@ const ROOM_LOG: StanzaClasses = 8;
 
 /// Everything that sees a received stanza before its delivery, in order, each with the classes that it wants.
 const FILTERS: &[(StanzaClasses, InboundFilter)] = &[
-    // These two come first, since they remove elements that no other step may store or deliver.
+    // These three come first, since they remove elements that no other step may store or deliver.
+    (ANY, User::filter_at_boundary),
     (MESSAGE | IQ, User::extract_author),
     (ANY, User::handle_occupant_signal),
     (ANY | ROOM_LOG, User::watch_remote_rooms),
@@ -178,6 +179,7 @@ impl User {
             return FilterStep::Continue;
         };
         match stanza.kind() {
+            StanzaKind::Presence if self.is_removal_at_boundary(stanza) => FilterStep::Continue,
             // XEP-0191 3.3: presence from a blocked sender gets no response.
             StanzaKind::Presence => {
                 self.on_blocked_presence(now, stanza, effects);
@@ -384,6 +386,7 @@ impl User {
         Some(match () {
             () if self.is_closed => format!("the domain {} is closed", own.domain()),
             () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),
+            () if self.is_beyond_boundary(from) => format!("{own} is sealed off from {other}"),
             () if self.is_blocked(from) => format!("{own} has blocked {other}"),
             () if self.is_unwanted_non_contact(from) => {
                 format!("{other} is not a contact of {own}, and messages from strangers are refused")

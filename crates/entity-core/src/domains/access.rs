@@ -1,9 +1,10 @@
 //! Access checks for closed domains, and the isolation between tenants.
 //!
 //! People of different tenants can write to each other, as with people of another server. They cannot read each other's
-//! directories, and count as outsiders wherever an account of this server has more rights than others.
+//! directories, and count as outsiders wherever an account of this server has more rights than others. Nothing passes
+//! between a *sealed* host and another tenant.
 
-use super::DomainState;
+use super::{DomainState, ServedDomain};
 use crate::Hosts;
 use stentor_engine::{Effects, InjectedBugs};
 use stentor_xmpp::{IqType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
@@ -28,6 +29,23 @@ impl Hosts {
     pub fn are_different_tenants(&self, one: &str, other: &str) -> bool {
         let hosts = self.domains.find(one).zip(self.domains.find(other));
         hosts.is_some_and(|(one, other)| !one.host.is_same_tenant(other.host))
+    }
+
+    /// True if the domains belong to different tenants, and the host of either is sealed.
+    pub fn are_sealed_apart(&self, one: &str, other: &str) -> bool {
+        if one == other {
+            return false;
+        }
+        let Some((one, other)) = self.owning_host(one).zip(self.owning_host(other)) else { return false };
+        (one.profile.is_sealed || other.profile.is_sealed) && !one.host.is_same_tenant(other.host)
+    }
+
+    /// The host that has this domain for its accounts, rooms, nodes, uploads or proxy.
+    pub fn owning_host(&self, domain: &str) -> Option<ServedDomain<'_>> {
+        if self.is_proxy(domain) {
+            return self.domains.host(domain.split_once('.')?.1);
+        }
+        self.domains.find(domain).or_else(|| self.domains.host_by_upload_domain(domain))
     }
 
     /// True if both domains are served, for the same host.

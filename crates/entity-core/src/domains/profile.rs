@@ -22,6 +22,8 @@ pub struct HostProfile {
     pub removed_name_days: u64,
     /// True if a provider checks logins, so accounts have no password here.
     pub has_provider: bool,
+    /// True if nothing passes between the host and the hosts of other tenants.
+    pub is_sealed: bool,
     /// True if the host accepts guests, who have no account (XEP-0175).
     pub has_guests: bool,
     /// True if the host has a room service.
@@ -52,6 +54,7 @@ impl Default for HostProfile {
             users_delete_account: true,
             removed_name_days: 36_500,
             has_provider: false,
+            is_sealed: false,
             has_guests: false,
             has_rooms: true,
             room_creators: RoomCreators::default(),

@@ -132,6 +132,11 @@ impl DomainTable {
         Self { configured, profiles: self.profiles, ..before.clone() }
     }
 
+    /// True if no reload lies between the two tables, so each host has the same settings in both.
+    pub fn has_same_settings(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.configured, &other.configured) && Arc::ptr_eq(&self.profiles, &other.profiles)
+    }
+
     /// Opens the new hosts, once all members list the same ones. Returns the hosts that are not served any more.
     pub fn commit_reload(&mut self) -> Vec<Arc<VirtualHost>> {
         let open = |host: &Arc<VirtualHost>| {

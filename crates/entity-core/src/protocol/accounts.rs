@@ -153,6 +153,11 @@ elements! { super::DOMAINS;
     SettleRequest = "settle" {}
 }
 
+elements! { "urn:stentor:boundaries:1";
+    /// In a stanza that the server has written for an account: it passes the boundaries between accounts.
+    BoundaryPass = "pass" {}
+}
+
 elements! { "urn:stentor:hidden:1";
     /// In presence to an account: a client of it that must not get the presence.
     HiddenResource = "hidden" { resource: String = "from" }

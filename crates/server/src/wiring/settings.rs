@@ -128,6 +128,7 @@ fn profile(host: &HostConfig) -> HostProfile {
         users_delete_account: host.users_delete_account,
         removed_name_days: host.removed_name_days,
         has_provider: host.login.has_provider(),
+        is_sealed: host.sealed,
         has_guests: host.anonymous,
         has_rooms: host.rooms,
         room_creators: host.room_creators,

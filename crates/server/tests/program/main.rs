@@ -45,6 +45,7 @@ mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;
 mod scripts;
+mod sealed;
 mod service;
 mod sessions;
 mod settings;

@@ -56,11 +56,18 @@ pub(super) fn new_scenario(level: FormatLevel, bugs: InjectedBugs) -> Scenario {
         ..webhook(webhook_name(domain), &kinds)
     };
     hosts.webhooks = [Domain::Home, Domain::Tenant].map(webhook_of).into();
-    let profile =
-        HostProfile { archive: ArchiveRetention::Forever, has_provider: true, ..HostProfile::default() };
-    hosts.domains.set_profiles([("default".into(), profile)]);
+    hosts.domains.set_profiles([("default".into(), tenant_profile(false))]);
     hosts.domains.apply_record(&tenant_record(false));
     scenario
+}
+
+fn tenant_profile(is_sealed: bool) -> HostProfile {
+    HostProfile {
+        archive: ArchiveRetention::Forever,
+        has_provider: true,
+        is_sealed,
+        ..HostProfile::default()
+    }
 }
 
 fn tenant_record(is_closed: bool) -> DomainRecord {
@@ -88,6 +95,7 @@ impl Driver {
         }
         let hosts = self.scenario.hosts_mut();
         hosts.federation.as_mut().unwrap().accepts_non_contacts = !rules.contains(&Rule::NoStrangers);
+        hosts.domains.set_profiles([("default".into(), tenant_profile(rules.contains(&Rule::TenantSealed)))]);
         hosts.domains.apply_record(&tenant_record(rules.contains(&Rule::TenantClosed)));
         hosts.domains.set_rules(&bans);
         hosts.domains.set_rules(&lists);
@@ -125,7 +133,11 @@ fn script_text(rule: Rule) -> Option<(&'static str, String)> {
             "received(stanza, it)",
             refuse_if(format!("it.account == '{}' and not it.is_contact", person.jid())),
         ),
-        Rule::NoStrangers | Rule::TenantClosed | Rule::BlockListed(_) | Rule::Banned(_) => return None,
+        Rule::NoStrangers
+        | Rule::TenantClosed
+        | Rule::TenantSealed
+        | Rule::BlockListed(_)
+        | Rule::Banned(_) => return None,
     })
 }
 

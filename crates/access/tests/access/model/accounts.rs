@@ -84,12 +84,24 @@ impl Model {
         self.account(person).has_push && self.is_active(person)
     }
 
+    /// True if the domain refuses the person, because of a ban or a seal.
     pub(super) fn is_banned_at(&self, person: Person, domain: Domain) -> bool {
-        domain == Domain::Home && self.has_rule(Rule::Banned(person))
+        (domain == Domain::Home && self.has_rule(Rule::Banned(person)))
+            || self.are_sealed_apart(person.domain(), domain)
     }
 
-    pub(super) fn has_blocked(&self, person: Person, address: Address) -> bool {
+    pub(super) fn is_on_blocklist(&self, person: Person, address: Address) -> bool {
         self.account(person).blocked.contains(&address)
+    }
+
+    /// True if the person has blocked the address, or is cut off from it.
+    pub(super) fn has_blocked(&self, person: Person, address: Address) -> bool {
+        self.is_on_blocklist(person, address)
+            || match address {
+                Address::Person(other) => self.is_cut_off_from(person, other),
+                Address::Room(room) => self.is_cut_off_from_room(person, room),
+                Address::Domain(_) | Address::Occupant(..) => false,
+            }
     }
 
     /// True if the person has blocked the other one, or the other one's domain.

@@ -4,10 +4,12 @@
 //! - `accounts.rs`, `rooms.rs` and `nodes.rs` have the state, and who may read or reach what.
 //! - `members.rs` says whom a room subscribes, and `history.rs` which of its messages it hides.
 //! - `messages.rs` and `room_messages.rs` say where each message goes, and `chats.rs` what is unread.
+//! - `boundaries.rs` says whom the operator keeps apart.
 //! - `directed.rs` says who reaches a device with presence or a request.
 //! - `reading.rs` says what the response to a query contains.
 
 mod accounts;
+mod boundaries;
 mod chats;
 mod directed;
 mod history;
@@ -154,8 +156,12 @@ impl Model {
         self.expect_response(action);
         self.allow_notices(action);
         self.apply_message(action, outcome);
+        let before = action.may_move_boundaries().then(|| self.clone());
         if !outcome.is_refused {
             self.apply_change(action);
+        }
+        if let Some(before) = before {
+            self.enforce_boundaries(&before);
         }
         self.enforce_room_rules();
         self.subscribe_waiting();

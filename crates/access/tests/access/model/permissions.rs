@@ -68,7 +68,7 @@ impl Model {
                     Address::Domain(domain) => domain != by.person.domain(),
                     Address::Room(room) => !self.has_occupant(room, by.person),
                 };
-                by.person.is_local() && is_other && self.has_blocked(by.person, address) != is_on
+                by.person.is_local() && is_other && self.is_on_blocklist(by.person, address) != is_on
             }
             Action::GroupMember { account, is_on } => {
                 account.domain() == Domain::Home

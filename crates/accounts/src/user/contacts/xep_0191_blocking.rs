@@ -89,7 +89,7 @@ impl Blocklist {
 /// 3.3: refuses stanzas from and to blocked addresses.
 fn guard(user: &User, direction: StanzaDirection, stanza: &Stanza) -> Option<StanzaError> {
     let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
-    other.is_some_and(|other| user.is_blocked(other)).then(|| match direction {
+    other.is_some_and(|other| user.is_on_blocklist(other)).then(|| match direction {
         StanzaDirection::Received => StanzaCondition::ServiceUnavailable.into(),
         StanzaDirection::Sent => StanzaError::new(StanzaCondition::NotAcceptable)
             .with_type(stentor_xmpp::StanzaErrorType::Cancel)
@@ -172,7 +172,7 @@ impl User {
 
     /// Ends the directed presence to blocked addresses, and so leaves blocked rooms. No later presence reaches them, so
     /// they would see the client as available forever.
-    fn end_blocked_directed_presence(&mut self, now: Now, effects: &mut Effects) {
+    pub(crate) fn end_blocked_directed_presence(&mut self, now: Now, effects: &mut Effects) {
         for index in 0..self.resources.len() {
             let Some(resource) = self.resources.get(index) else { return };
             let Some(directed) = resource.directed.as_deref() else { continue };
@@ -239,9 +239,14 @@ impl User {
         self.roster.subscribers().flat_map(|contact| of(contact.to_jid())).collect()
     }
 
-    /// True if stanzas from and to this address are refused. The user's own clients are never blocked (6). They need
-    /// their own server to change the list, even if its domain is blocked.
+    /// True if stanzas from and to this address are refused: the user has blocked it, or it lies beyond a boundary.
     pub(crate) fn is_blocked(&self, other: &Jid) -> bool {
+        self.is_on_blocklist(other) || self.is_beyond_boundary(other)
+    }
+
+    /// True if the user has blocked this address. The user's own clients are never blocked (6). They need their own
+    /// server to change the list, even if its domain is blocked.
+    pub(crate) fn is_on_blocklist(&self, other: &Jid) -> bool {
         let is_own = || match other.local() {
             Some(_) => other.bare() == self.jid.as_str(),
             None => other.domain() == self.jid.domain(),
@@ -253,9 +258,8 @@ impl User {
     /// stanzas, and the server writes most of them.
     pub(crate) fn is_from_blocked(&self, stanza: &Stanza) -> bool {
         let is_blocked = |sender: Option<&Jid>| sender.is_some_and(|sender| self.is_blocked(sender));
-        !self.blocklist.0.is_empty()
-            && !stanza.is_error()
-            && (is_blocked(stanza.from()) || is_blocked(named_author(stanza).as_ref()))
+        let has_blocked_author = || !self.blocklist.0.is_empty() && is_blocked(named_author(stanza).as_ref());
+        !stanza.is_error() && (is_blocked(stanza.from()) || has_blocked_author())
     }
 
     /// Withdraws the matching stanzas from the clients that have not acknowledged them. A client counts stanzas, so

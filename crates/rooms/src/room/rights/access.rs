@@ -134,11 +134,15 @@ impl Room {
         self.check_server_bans(user, affiliation)
     }
 
-    /// Checks the bans of the server and of the room's host, and the block lists. These do not apply to members.
+    /// Checks the bans of the server and of the room's host, sealed tenants, and the block lists. The lists do not apply
+    /// to members.
     pub(crate) fn check_server_bans(&self, user: &BareJid, affiliation: RoomAffiliation) -> StanzaResult {
         let forbidden = |text: String| Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text));
         if self.hosts.is_banned(user.as_str(), self.jid.domain()) {
             return forbidden("Your address is banned from this server.".to_owned());
+        }
+        if self.hosts.are_sealed_apart(user.domain(), self.jid.domain()) {
+            return forbidden("This room is not open to your domain.".to_owned());
         }
         if affiliation < RoomAffiliation::Member
             && let Some(list) = self.hosts.find_block_list(&user.to_jid())
@@ -205,11 +209,12 @@ impl Room {
         effects.send(EntityKey::Room(self.jid.clone()), EntityEvent::Relay(response));
     }
 
-    /// True if the bans, block lists or scripts of these settings may differ from the room's current ones.
+    /// True if the bans, seals, block lists or scripts of these settings may differ from the room's current ones.
     pub(crate) fn has_other_rules(&self, hosts: &Hosts) -> bool {
         let identity = |hosts: &Hosts, name: &str| hosts.domains.rules(name).map(std::ptr::from_ref);
         let names = [HostRules::ALL, HostRules::LISTS, hosts.host_of_source(self.jid.domain())];
         names.into_iter().any(|name| identity(hosts, name) != identity(&self.hosts, name))
+            || !hosts.domains.has_same_settings(&self.hosts.domains)
             || !Arc::ptr_eq(&hosts.scripts, &self.hosts.scripts)
     }
 
@@ -222,7 +227,7 @@ impl Room {
         let is_banned =
             |user: &BareJid| self.check_server_bans(user, self.affiliations.effective(user)).is_err();
         let banned = self.occupants.nicks(is_banned);
-        let reason = Some("The address is banned, or on a block list.");
+        let reason = Some("The address is banned, on a block list, or of a sealed domain.");
         let details =
             PresenceDetails { is_unavailable: true, codes: &[307], reason, ..PresenceDetails::default() };
         for nick in &banned {

@@ -26,6 +26,7 @@ const TABLES: &[&[ReloadCase]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
 /// Live settings without a row, with the reason and the location of their test.
 const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.domain", "it adds and drops a host: domains.rs"),
+    ("host.sealed", "it needs a stored domain: sealed.rs"),
     ("profile.name", "it needs a stored domain: domains.rs"),
     ("profile.certificate", "it needs a stored domain: domains.rs"),
     ("profile.key", "it needs a stored domain: domains.rs"),

@@ -1,0 +1,67 @@
+//! Each way across a boundary, with contacts, rooms and subscriptions from before the boundary was drawn.
+
+use crate::actions::{AccessModel, Action, Actor, Content, Rule, Sender};
+use crate::cast::Person::{Alice, Tina};
+use crate::cast::{Node, Person, Room};
+use crate::run::run_all;
+
+/// The owner's two nodes.
+fn nodes(owner: Person) -> [Node; 2] {
+    [true, false].map(|is_personal| Node { owner, is_personal })
+}
+
+/// The two become contacts, and the visitor enters the owner's room and subscribes to it and to the owner's nodes.
+fn ties(visitor: Person, owner: Person, room: Room) -> Vec<Action> {
+    let by = visitor.desk();
+    let mut actions = vec![
+        Action::Befriend(visitor, owner),
+        Action::CreateRoom { by: Actor::Client(owner.desk()), room, owner },
+        Action::Join { by, room, has_password: false },
+        Action::Subscribe { by, room, has_password: false },
+    ];
+    for node in nodes(owner) {
+        actions.push(Action::ConfigureNode { node, access: AccessModel::Open });
+        actions.push(Action::SubscribeToNode { by, node });
+    }
+    actions
+}
+
+/// Each of the two tries each way to the other. The visitor is no occupant.
+fn attempts(visitor: Person, owner: Person, room: Room) -> Vec<Action> {
+    let by = visitor.desk();
+    let mut actions = vec![
+        Action::Post(room),
+        Action::Mention { by: owner.desk(), room, person: visitor },
+        Action::Invite { by: owner.desk(), room, person: visitor },
+        Action::ListChats { by: Actor::Client(by), account: visitor },
+        Action::ReadRoomArchive { by, room, is_search: false },
+        Action::DiscoverRoom { by, room },
+        Action::Join { by, room, has_password: false },
+        Action::Say { by, room, content: Content::Text },
+    ];
+    for (from, to) in [(visitor, owner), (owner, visitor)] {
+        actions.extend([
+            Action::Chat { by: Sender::Client(from.desk()), to, content: Content::Text },
+            Action::Chat { by: Sender::Api(from), to, content: Content::Text },
+            Action::SendPresence { by: from.desk(), to: to.desk() },
+            Action::Call { by: from.desk(), to: to.desk() },
+        ]);
+    }
+    for node in nodes(owner) {
+        actions.push(Action::Publish { by: Sender::Client(owner.desk()), node });
+        actions.push(Action::ReadNode { by, node });
+    }
+    actions
+}
+
+#[test]
+fn nothing_crosses_a_seal_in_either_direction_until_it_is_lifted() {
+    let seal = |is_on| vec![Action::SetRule { rule: Rule::TenantSealed, is_on }];
+    for (visitor, owner, room) in [(Alice, Tina, Room::Club), (Tina, Alice, Room::Lounge)] {
+        let attempts = attempts(visitor, owner, room);
+        let actions = [ties(visitor, owner, room), seal(true), attempts.clone(), seal(false), attempts];
+        if let Err(failure) = run_all(&actions.concat()) {
+            panic!("{failure}");
+        }
+    }
+}

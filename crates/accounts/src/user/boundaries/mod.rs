@@ -1,0 +1,62 @@
+//! The boundaries that the operator draws around an account: those of sealed tenants.
+//!
+//! An address beyond a boundary is treated like one that the account has blocked ([`User::is_blocked`]). So all that
+//! respects a block also respects a boundary: delivery, presence, personal nodes, room subscriptions and push.
+
+mod refresh;
+
+use super::User;
+use super::feature::StanzaDirection;
+use super::received::{FilterStep, ReceivedStanza};
+use stentor_engine::Effects;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::BoundaryPass;
+use stentor_entity_core::stanza::xep_0045_status as status;
+use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
+
+/// The error for a stanza that would cross a boundary. It does not show whether the address exists.
+fn boundary_error() -> StanzaError {
+    StanzaError::new(StanzaCondition::Forbidden).with_text("Your account cannot reach this address.")
+}
+
+impl User {
+    /// True if the address alone shows that it lies beyond a boundary.
+    pub(super) fn is_beyond_boundary(&self, other: &Jid) -> bool {
+        self.hosts.are_sealed_apart(self.jid.domain(), other.domain())
+    }
+
+    /// The error for a stanza that would cross a boundary.
+    pub(super) fn check_boundaries(
+        &self,
+        direction: StanzaDirection,
+        stanza: &Stanza,
+    ) -> Option<StanzaError> {
+        let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
+        other.is_some_and(|other| self.is_beyond_boundary(other)).then(boundary_error)
+    }
+
+    /// True for the presence with which a room of this server tells a client that a boundary has put it outside.
+    pub(super) fn is_removal_at_boundary(&self, stanza: &Stanza) -> bool {
+        let is_lost_room =
+            |from: &Jid| self.hosts.is_room_service(from.domain()) && self.is_beyond_boundary(from);
+        stanza.kind() == StanzaKind::Presence
+            && stanza.presence_type() == PresenceType::Unavailable
+            && stanza.from().is_some_and(is_lost_room)
+            && status::codes(stanza).contains(&status::SELF_PRESENCE)
+    }
+
+    /// Handles the elements that another account has added for the boundaries.
+    pub(super) fn filter_at_boundary(
+        &mut self,
+        received: ReceivedStanza<'_>,
+        effects: &mut Effects,
+    ) -> FilterStep {
+        if !BoundaryPass::is_in(received.stanza) {
+            return FilterStep::Continue;
+        }
+        let mut presence = received.stanza.clone();
+        BoundaryPass::remove_from(&mut presence);
+        self.on_presence_refresh(received.now, &presence, effects);
+        FilterStep::CONSUMED
+    }
+}
