@@ -263,6 +263,15 @@ impl Effects {
         &self.writes
     }
 
+    /// The stanzas that go to other entities, each with its recipient, for a last change.
+    pub fn stanzas_to_entities(&mut self) -> impl Iterator<Item = (&EntityKey, &mut Stanza)> {
+        self.outgoing.iter_mut().filter_map(|effect| match effect {
+            OutgoingEffect::Event(to, EntityEvent::Relay(stanza)) => Some((&*to, stanza)),
+            OutgoingEffect::Event(to, EntityEvent::Forward(forward)) => Some((&*to, &mut forward.stanza)),
+            _ => None,
+        })
+    }
+
     /// The effects that leave the entity.
     pub fn outgoing(&self) -> &[OutgoingEffect] {
         &self.outgoing

@@ -240,6 +240,9 @@ pub struct TransferGroup {
     pub has_room: bool,
     /// True if a directory manages the group.
     pub is_directory: bool,
+    /// True if its members reach only the people and rooms of their own groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restricted: bool,
     /// The addresses of its members, each with the name under which the others see it.
     pub members: BTreeMap<String, Option<String>>,
 }

@@ -163,6 +163,11 @@ pub(crate) enum Action {
         account: Person,
         is_on: bool,
     },
+    /// The account becomes the only member of a restricted group, or leaves it.
+    Restrict {
+        account: Person,
+        is_on: bool,
+    },
     SetRule {
         rule: Rule,
         is_on: bool,
@@ -418,7 +423,10 @@ impl Action {
 
     /// True if the action can change whom the operator keeps apart.
     pub(crate) fn may_move_boundaries(&self) -> bool {
-        matches!(self, Self::SetRule { rule: Rule::TenantSealed, .. })
+        matches!(
+            self,
+            Self::SetRule { rule: Rule::TenantSealed, .. } | Self::Restrict { .. } | Self::GroupMember { .. }
+        )
     }
 
     /// The device that sends the action's stanza. It has to be online.

@@ -1,9 +1,10 @@
 //! Each way across a boundary, with contacts, rooms and subscriptions from before the boundary was drawn.
 
 use crate::actions::{AccessModel, Action, Actor, Content, Rule, Sender};
-use crate::cast::Person::{Alice, Tina};
+use crate::cast::Person::{Alice, Bob, Tina};
 use crate::cast::{Node, Person, Room};
-use crate::run::run_all;
+use crate::run::{replay, run_all};
+use stentor_engine::{FormatLevel, InjectedBugs};
 
 /// The owner's two nodes.
 fn nodes(owner: Person) -> [Node; 2] {
@@ -61,6 +62,29 @@ fn nothing_crosses_a_seal_in_either_direction_until_it_is_lifted() {
         let attempts = attempts(visitor, owner, room);
         let actions = [ties(visitor, owner, room), seal(true), attempts.clone(), seal(false), attempts];
         if let Err(failure) = run_all(&actions.concat()) {
+            panic!("{failure}");
+        }
+    }
+}
+
+#[test]
+fn restricted_account_reaches_only_its_groups() {
+    let restrict = |is_on| vec![Action::Restrict { account: Bob, is_on }];
+    let group = |is_on| [Alice, Bob].map(|account| Action::GroupMember { account, is_on }).to_vec();
+    for (owner, room) in [(Alice, Room::Lounge), (Tina, Room::Club)] {
+        let attempts = attempts(Bob, owner, room);
+        let in_own_room = vec![
+            Action::Join { by: Bob.desk(), room: Room::Sales, has_password: false },
+            Action::Say { by: Bob.desk(), room: Room::Sales, content: Content::Text },
+            Action::Announce(Bob),
+        ];
+        let steps = [restrict(true), [group(true), in_own_room].concat(), group(false), restrict(false)];
+        let mut actions = ties(Bob, owner, room);
+        for step in steps {
+            actions.extend(step);
+            actions.extend(&attempts);
+        }
+        if let Err(failure) = replay(&actions, FormatLevel::NEWEST, InjectedBugs::default()) {
             panic!("{failure}");
         }
     }

@@ -32,6 +32,7 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
         is_on: random.chance(50),
     }),
     (50, 3, |random| Action::GroupMember { account: random.person(), is_on: random.chance(70) }),
+    (25, 2, |random| Action::Restrict { account: random.person(), is_on: random.chance(65) }),
     (15, 1, |random| random.set_rule(Rule::NoStrangers)),
     (15, 1, |random| random.set_rule(Rule::TenantClosed)),
     (15, 2, |random| random.set_rule(Rule::TenantSealed)),

@@ -2,14 +2,14 @@
 //! bookmarks.
 
 use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
-    IqRequest, IqTarget, RequestOrigin, SharedContacts, and_then, exclusive, query_then, respond_with,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, GroupMemberships, HandlerResponse,
+    HandlerResult, IqRequest, IqTarget, RequestOrigin, SharedContacts, and_then, exclusive, query_then,
+    respond_with,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use stentor_engine::{InjectedBugs, QueryResult};
 use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::groups::{self, account_created_at, account_query};
+use stentor_entity_core::groups::{self, ACCOUNT_RECORD, account_created_at, account_query};
 use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
 use stentor_entity_core::protocol::groups::{
     GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
@@ -19,8 +19,6 @@ use stentor_entity_core::protocol::{InternalElement, json};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{Stanza, StanzaKind};
 
-/// The name of the record of [`AccountGroups`], in the collection `state`.
-const GROUPS_RECORD: &str = "groups";
 /// Groups of one account. A further one does not take it as a member.
 const GROUPS_MAX: usize = 1_000;
 
@@ -30,14 +28,14 @@ pub(crate) struct AccountGroups {
     v: u8,
     /// The version of the last update.
     version: u64,
-    groups: BTreeMap<String, GroupMembership>,
+    groups: GroupMemberships,
 }
 
 type AccountGroupsView<'a> = AccountView<'a, AccountGroups>;
 
 impl AccountListener for AccountGroups {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
-        &[(GROUPS_RECORD, |joined, record| *joined = stored::decode(record).unwrap_or_default())];
+        &[(ACCOUNT_RECORD, |joined, record| *joined = stored::decode(record).unwrap_or_default())];
 
     #[inline]
     fn on_fact(account: &mut AccountGroupsView<'_>, fact: AccountFact<'_>) {
@@ -74,8 +72,8 @@ impl AccountListener for AccountGroups {
         FilterStep::CONSUMED
     }
 
-    fn groups(&self) -> Vec<&str> {
-        self.groups.keys().map(String::as_str).collect()
+    fn group_memberships(&self) -> Option<&GroupMemberships> {
+        Some(&self.groups)
     }
 
     /// An update runs exclusively, since it changes bookmarks.
@@ -145,6 +143,11 @@ fn check_update(
     })
 }
 
+/// The parts of a membership that decide what a restricted account reaches.
+fn reach_of(membership: &GroupMembership) -> (bool, Option<&str>) {
+    (membership.is_restricted, membership.room.as_deref())
+}
+
 /// Adds or renames the bookmark of the group's room, if that is due. One that the user has removed does not come back.
 fn bookmark_change(before: Option<&GroupMembership>, update: &GroupUpdate) -> Option<SetBookmark> {
     let Some(GroupMembership { name, room: Some(room), .. }) = &update.membership else { return None };
@@ -177,12 +180,16 @@ impl AccountGroupsView<'_> {
         let missing = if keeps { 0 } else { self.share_contacts(contacts) };
         self.v = 1;
         self.version = update.version;
-        match &update.membership {
+        let was_restricted = self.is_restricted();
+        let before = match &update.membership {
             Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),
             None => self.groups.remove(&update.id),
         };
+        if before.as_ref().map(reach_of) != update.membership.as_ref().map(reach_of) {
+            self.apply_restriction(was_restricted);
+        }
         let record = json(&**self);
-        self.out.put(STATE, GROUPS_RECORD, record);
+        self.out.put(STATE, ACCOUNT_RECORD, record);
         if missing > 0 {
             let jid = self.jid();
             let limit = self.hosts().limits.roster_items_max;

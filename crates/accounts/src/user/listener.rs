@@ -10,6 +10,7 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use stentor_engine::{Collection, Effects, Now, StoredRecord};
 use stentor_entity_core::Hosts;
+use stentor_entity_core::protocol::groups::GroupMembership;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_entity_core::state::{
     FilterVerdict, ListenerRecoverFn, ListenerStates, matches_record_name, split_timer_token,
@@ -62,9 +63,9 @@ pub(crate) trait AccountListener: Default + Send + 'static {
         false
     }
 
-    /// The groups of which it knows that the account is a member.
-    fn groups(&self) -> Vec<&str> {
-        Vec::new()
+    /// The account's groups, if it keeps them.
+    fn group_memberships(&self) -> Option<&GroupMemberships> {
+        None
     }
 
     /// The account's subscriptions to rooms that are in memory, if it keeps them.
@@ -125,6 +126,9 @@ pub(crate) trait AccountListener: Default + Send + 'static {
 
 /// Subscriptions by the addresses of their rooms.
 pub(crate) type RoomSubscriptions = BTreeMap<Box<str>, RoomSubscription>;
+
+/// Memberships by the ids of their groups.
+pub(crate) type GroupMemberships = BTreeMap<String, GroupMembership>;
 
 /// A client that a service can wake.
 pub(crate) struct WakeableClient<'a> {
@@ -308,11 +312,16 @@ impl<'a> AllListeners<'a> {
         all
     }
 
-    /// The account's groups.
+    /// The ids of the account's groups.
     pub(crate) fn groups(self) -> Vec<&'a str> {
-        let mut all = Vec::new();
-        each!(L => all.extend(self.0.get().into_iter().flat_map(L::groups)));
-        all
+        self.group_memberships().keys().map(String::as_str).collect()
+    }
+
+    /// The account's groups.
+    pub(crate) fn group_memberships(self) -> &'a GroupMemberships {
+        let mut found = None;
+        each!(L => found = found.or_else(|| self.0.get().and_then(L::group_memberships)));
+        found.unwrap_or(const { &BTreeMap::new() })
     }
 
     /// True if [`Self::subscriptions`] may lack this room. See [`with_subscriptions`](super::with_subscriptions).

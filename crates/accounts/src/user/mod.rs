@@ -63,7 +63,7 @@ pub(crate) use feature::ProtocolFeature;
 pub(crate) use features::FEATURES;
 pub(crate) use iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, require_get, respond_with};
 pub(crate) use listener::{
-    AccountListener, RoomSubscriptions, WakeableClient, features as listeners_features,
+    AccountListener, GroupMemberships, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
 pub(crate) use messages::is_marker;
 pub(crate) use reach::named_author;
@@ -219,6 +219,7 @@ impl Entity for User {
 
     fn on_loaded(&mut self, now: Now, query_result: Vec<QueryResult>, effects: &mut Effects) {
         self.load(now, query_result, effects);
+        self.add_sender_groups(effects);
     }
 
     fn handle(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
@@ -238,6 +239,7 @@ impl Entity for User {
             self.dispatch_event(now, event, effects);
         }
         self.finish_event(now, effects);
+        self.add_sender_groups(effects);
     }
 
     fn reconfigure(&mut self, hosts: &Arc<Hosts>) {
@@ -256,6 +258,7 @@ impl Entity for User {
         }
         self.pending_iqs.fail_all(effects);
         self.reject_parked(effects);
+        self.add_sender_groups(effects);
         for event in self.reattach.into_iter().flat_map(|reattach| reattach.parked) {
             if let EntityEvent::Command(request_id, _) = event {
                 effects.reply(request_id, engine::CommandReply::Failed);
@@ -282,6 +285,7 @@ impl Entity for User {
         self.write_settled(now, effects);
         self.record_idle_if_quiet(effects);
         self.flush_resyncs(now, effects);
+        self.add_sender_groups(effects);
     }
 
     fn is_idle(&self) -> bool {

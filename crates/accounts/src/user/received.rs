@@ -126,7 +126,10 @@ impl User {
         effects: &mut Effects,
     ) -> ForwardOutcome {
         let tail = self.delivery.tail();
-        let outcome = self.run_filters_as(class, received, effects);
+        let outcome = match self.check_sender_groups(received, effects) {
+            Ok(stanza) => self.run_filters_as(class, ReceivedStanza { stanza: &stanza, ..received }, effects),
+            Err(outcome) => outcome,
+        };
         if matches!(outcome, ForwardOutcome::Deferred) {
             self.parked.park(received.stanza);
         }
@@ -386,7 +389,7 @@ impl User {
         Some(match () {
             () if self.is_closed => format!("the domain {} is closed", own.domain()),
             () if self.hosts.is_banned(other, own.domain()) => format!("{other} is banned"),
-            () if self.is_beyond_boundary(from) => format!("{own} is sealed off from {other}"),
+            () if self.is_beyond_boundary(from) => format!("{own} is sealed off or restricted from {other}"),
             () if self.is_blocked(from) => format!("{own} has blocked {other}"),
             () if self.is_unwanted_non_contact(from) => {
                 format!("{other} is not a contact of {own}, and messages from strangers are refused")

@@ -311,6 +311,16 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.share_contacts(self.now, contacts, self.out.effects)
     }
 
+    /// True if one of the account's groups is restricted.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.user.is_restricted()
+    }
+
+    /// Applies a change of the account's groups to its open sessions.
+    pub(crate) fn apply_restriction(&mut self, was_restricted: bool) {
+        self.user.apply_restriction(self.now, was_restricted, self.out.effects);
+    }
+
     /// Changes the presence of each available client, and sends it again.
     pub(crate) fn change_presence(&mut self, change: impl Fn(&mut Stanza)) {
         self.user.change_presence(change, self.out.effects);

@@ -79,6 +79,9 @@ pub struct GroupEntry {
     pub room: Option<String>,
     /// True if the group is managed by the LDAP directory.
     pub is_directory: bool,
+    /// True if the members reach only the people and rooms of their own groups.
+    #[serde(default)]
+    pub is_restricted: bool,
 }
 
 impl GroupEntry {
@@ -94,6 +97,7 @@ impl GroupEntry {
                 None
             },
             is_directory: group_record.is_directory,
+            is_restricted: group_record.is_restricted,
         }
     }
 
@@ -204,6 +208,9 @@ impl Operation for Show {
             format!("room: {}", entry.room.as_deref().unwrap_or("none")),
             format!("managed by: {}", entry.source()),
         ];
+        if entry.is_restricted {
+            lines.push("restricted: its members reach only their own groups".to_owned());
+        }
         if !entry.has_contacts {
             lines
                 .push(format!("contact lists: none, because the group has more than {CONTACTS_MAX} members"));

@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, NewGroupMember};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupMember};
 use stentor_xmpp::BareJid;
 
 use crate::audit::list_addresses;
@@ -26,8 +26,11 @@ pub struct GroupSize {
 
 impl GroupSize {
     async fn apply_edit(context: &AdminContext, group: &GroupJid, edit: GroupEdit) -> OperationResult<Self> {
-        let members = context.change_group(group, false, edit).await?;
-        Ok(Self { members, has_contacts: members <= CONTACTS_MAX })
+        Ok(Self::new(context.change_group(group, false, edit).await?))
+    }
+
+    fn new(members: usize) -> Self {
+        Self { members, has_contacts: members <= CONTACTS_MAX }
     }
 
     fn format_output(self) -> Vec<String> {
@@ -69,10 +72,26 @@ async fn people(
     people.map(|(person, account)| person.ok_or_else(|| missing(account))).collect()
 }
 
+/// A new group without flags, as a table of accounts creates it.
+pub(super) struct Create {
+    pub group: GroupJid,
+    pub members: Vec<AccountJid>,
+    pub name: Option<String>,
+    pub room: bool,
+}
+
+impl Create {
+    pub(super) async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupSize> {
+        let Self { group, members, name, room } = self;
+        CreateGroup { group, members, name, room, restricted: false }.run(context, caller).await
+    }
+}
+
 /// Create a group, whose members are on each other's contact lists
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Create {
+#[schemars(rename = "Create")]
+pub struct CreateGroup {
     /// The group's id and domain, such as sales@example.org
     pub group: GroupJid,
     /// The initial members
@@ -85,9 +104,13 @@ pub struct Create {
     #[arg(long)]
     #[serde(default)]
     pub room: bool,
+    /// Let the members reach only the people and rooms of their own groups
+    #[arg(long)]
+    #[serde(default)]
+    pub restricted: bool,
 }
 
-impl Operation for Create {
+impl Operation for CreateGroup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.create", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = GroupSize;
@@ -105,7 +128,8 @@ impl Operation for Create {
         }
         let edit =
             GroupEdit::Put { name, has_room: self.room, members, is_new: true, imported: None, entry: None };
-        GroupSize::apply_edit(context, &self.group, edit).await
+        let flags = GroupFlags { is_restricted: self.restricted.then_some(true) };
+        Ok(GroupSize::new(context.change_group_with_flags(&self.group, false, edit, flags).await?))
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
@@ -205,7 +229,7 @@ impl Operation for Remove {
     }
 }
 
-/// Rename a group, or attach or detach its room
+/// Change a group: its name, its room, or whom its members reach
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
@@ -222,6 +246,25 @@ pub struct Change {
     #[arg(long)]
     #[serde(default)]
     pub no_room: bool,
+    /// Let the members reach only the people and rooms of their own groups
+    #[arg(long)]
+    #[serde(default)]
+    pub restricted: bool,
+    /// Lift that restriction
+    #[arg(long)]
+    #[serde(default)]
+    pub no_restricted: bool,
+}
+
+/// The new value that a pair of options gives to a flag.
+fn switch(is_on: bool, is_off: bool) -> Option<bool> {
+    (is_on || is_off).then_some(is_on)
+}
+
+impl Change {
+    fn flags(&self) -> GroupFlags {
+        GroupFlags { is_restricted: switch(self.restricted, self.no_restricted) }
+    }
 }
 
 impl Operation for Change {
@@ -230,7 +273,12 @@ impl Operation for Change {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        target(&self.group, &[])
+        let group = &self.group;
+        match self.flags().is_restricted {
+            Some(true) => target(group, &[]).detail(format!("{group}: restricted")),
+            Some(false) => target(group, &[]).detail(format!("{group}: not restricted")),
+            None => target(group, &[]),
+        }
     }
 
     fn validate(&self) -> OperationResult<()> {
@@ -239,9 +287,14 @@ impl Operation for Change {
                 "the options to attach and to detach the room cannot be combined; choose one",
             ));
         }
-        if !self.room && !self.no_room && self.name.is_none() {
+        if self.restricted && self.no_restricted {
             return Err(ControlError::bad_request(
-                "nothing to change: specify a new name, or attach or detach the room",
+                "the options to set and to lift the restriction cannot be combined; choose one",
+            ));
+        }
+        if !self.room && !self.no_room && self.name.is_none() && self.flags() == GroupFlags::default() {
+            return Err(ControlError::bad_request(
+                "nothing to change: specify a new name, attach or detach the room, or choose another option",
             ));
         }
         if let Some(name) = &self.name {
@@ -251,12 +304,17 @@ impl Operation for Change {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let has_room = (self.room || self.no_room).then_some(self.room);
+        let has_room = switch(self.room, self.no_room);
         if self.room {
             context.require_served(self.group.domain())?;
             context.check_room_available(&self.group).await?;
         }
-        context.change_group(&self.group, false, GroupEdit::Configure { name: self.name, has_room }).await?;
+        let flags = self.flags();
+        // A directory has no say in the restriction, so that can be changed for its groups too.
+        let is_only_restriction = self.name.is_none() && has_room.is_none();
+        let is_directory = is_only_restriction && context.group(&self.group).await?.head.is_directory;
+        let edit = GroupEdit::Configure { name: self.name, has_room };
+        context.change_group_with_flags(&self.group, is_directory, edit, flags).await?;
         Done::OK
     }
 

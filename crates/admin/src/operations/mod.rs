@@ -117,7 +117,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<ldap::Synchronise>(),
     OperationEntry::new::<ldap::Status>(),
     OperationEntry::new::<ldap::Relink>(),
-    OperationEntry::new::<groups::Create>(),
+    OperationEntry::new::<groups::CreateGroup>(),
     OperationEntry::new::<groups::Add>(),
     OperationEntry::new::<groups::Remove>(),
     OperationEntry::new::<groups::Change>(),

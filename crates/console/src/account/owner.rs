@@ -99,7 +99,7 @@ impl<'a> AccountOwnerRequest<'a> {
     }
 
     async fn invitations(&self) -> OperationResult<Option<usize>> {
-        if !self.context.can_users_invite(self.jid.domain()) {
+        if !self.context.can_users_invite(self.jid.domain()) || self.context.is_restricted(&self.jid).await? {
             return Ok(None);
         }
         let input =

@@ -44,7 +44,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
     page.set_actions([request
-        .action("Create a group", &groups::Create::METADATA, &[("_domain", host)])
+        .action("Create a group", &groups::CreateGroup::METADATA, &[("_domain", host)])
         .map(PageLink::main)]);
     page.add(SearchForm {
         text: prefix.to_owned(),

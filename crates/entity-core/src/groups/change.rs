@@ -51,6 +51,25 @@ pub enum GroupEdit {
     Remove(Vec<String>),
     /// Deletes the group.
     Delete,
+    /// Applies an edit, and sets flags in the same write. From format level 5.
+    WithFlags(GroupFlags, Box<Self>),
+}
+
+impl GroupEdit {
+    /// The edit without the flags around it.
+    pub(super) fn without_flags(&self) -> &Self {
+        match self {
+            Self::WithFlags(_, edit) => edit.without_flags(),
+            edit => edit,
+        }
+    }
+}
+
+/// New values of a group's flags. One that is `None` stays as it is. A directory never sets them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupFlags {
+    /// See [`super::GroupRecord::is_restricted`].
+    pub is_restricted: Option<bool>,
 }
 
 /// An account that becomes a member.

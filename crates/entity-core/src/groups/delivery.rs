@@ -142,6 +142,7 @@ impl LoadedGroup {
             created: member.created,
             name: head.name.clone(),
             room: if head.has_room { room.map(BareJid::to_string) } else { None },
+            is_restricted: head.is_restricted,
         });
         let mut contacts = Vec::new();
         if !member.has_left && head.has_contacts() {

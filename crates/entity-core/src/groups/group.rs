@@ -41,7 +41,7 @@ impl LoadedGroup {
     /// The reason for which a change is refused.
     pub(super) fn rejection(&self, change: &GroupChange) -> Option<GroupChangeOutcome> {
         let head = &self.stored.head;
-        let size = match &change.edit {
+        let size = match change.edit.without_flags() {
             _ if change.created.is_some_and(|meant| meant != head.created.unwrap_or(0)) => {
                 return Some(GroupChangeOutcome::NotFound);
             }
@@ -55,7 +55,10 @@ impl LoadedGroup {
                 head.size
                     + localparts(users).iter().filter(|local| self.stored.member(local).is_none()).count()
             }
-            GroupEdit::Configure { .. } | GroupEdit::Remove(_) | GroupEdit::Delete => 0,
+            GroupEdit::Configure { .. }
+            | GroupEdit::Remove(_)
+            | GroupEdit::Delete
+            | GroupEdit::WithFlags(..) => 0,
         };
         (size > MEMBERS_MAX).then_some(GroupChangeOutcome::TooLarge)
     }
@@ -76,8 +79,9 @@ impl LoadedGroup {
             effects.delete(MEMBERS, format!("{} {local}", self.id));
         }
         self.stored.head.settled = version;
-        // An entry that returns to the directory finds its room by this record.
-        if self.stored.head.exists || self.stored.head.entry.is_some() && self.stored.head.room_since != 0 {
+        // An entry that returns to the directory finds its room and its restriction by this record.
+        let head = &self.stored.head;
+        if head.exists || head.entry.is_some() && (head.room_since != 0 || head.is_restricted) {
             self.put_head(effects);
         } else {
             self.stored.head = GroupRecord::default();
@@ -103,6 +107,7 @@ impl GroupDraft<'_> {
                 if !head.continues_with(entry.as_deref()) {
                     head.created = Some(self.version);
                     head.room_since = 0;
+                    head.is_restricted = false;
                 }
                 if !head.exists || is_imported {
                     head.v = 1;
@@ -143,6 +148,11 @@ impl GroupDraft<'_> {
                 head.exists = false;
                 head.has_room = false;
                 self.retain_members(&BTreeSet::new());
+            }
+            GroupEdit::WithFlags(flags, edit) => {
+                self.apply(GroupChange { edit: *edit, ..change });
+                let head = self.head();
+                head.is_restricted = flags.is_restricted.unwrap_or(head.is_restricted);
             }
         }
     }
@@ -214,7 +224,8 @@ impl GroupDraft<'_> {
             return false;
         }
         let is_display_changed = (&head.name, head.has_room) != (&before.name, before.has_room);
-        if is_display_changed || is_list_changed && (head.has_contacts() || before.has_contacts()) {
+        let are_contacts_changed = is_list_changed && (head.has_contacts() || before.has_contacts());
+        if is_display_changed || are_contacts_changed || head.is_restricted != before.is_restricted {
             head.changed = version;
         }
         if is_display_changed && (head.has_room || before.has_room) {

@@ -10,11 +10,12 @@ mod entity;
 mod group;
 mod records;
 
-pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
+pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, GroupFlags, NewGroupMember};
 pub use entity::GroupService;
 pub use records::{
-    GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, ROOM_RECORD, RoomClaim, StoredGroup,
-    account_created_at, account_query, is_room_free, room_queries,
+    ACCOUNT_RECORD, GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, ROOM_RECORD, RoomClaim,
+    StoredGroup, account_created_at, account_query, is_restricted_account, is_room_free, restriction_query,
+    room_queries,
 };
 pub(crate) use records::{MEMBERS, PENDING_GROUPS};
 

@@ -6,6 +6,7 @@
 use super::CONTACTS_MAX;
 use crate::account_model::CREDENTIALS;
 use crate::account_model::collection::{ACCOUNT, STATE};
+use crate::protocol::groups::GroupMembership;
 use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,8 @@ pub(crate) const MEMBERS: Collection = Collection("members");
 pub(crate) const PENDING_GROUPS: Collection = Collection("busy");
 /// The name of a room's [`RoomClaim`].
 pub const ROOM_RECORD: &str = "group";
+/// The name of an account's record with its memberships, in the collection `state`.
+pub const ACCOUNT_RECORD: &str = "groups";
 
 /// The data that a group keeps about its import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +45,11 @@ pub struct GroupRecord {
     pub has_room: bool,
     /// True if a directory keeps it.
     pub is_directory: bool,
-    /// False once it is deleted. The record stays until all members know, or for an `entry` that had a room.
+    /// True if its members reach only the people and rooms of their own groups. From format level 5.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_restricted: bool,
+    /// False once it is deleted. The record stays until all members know, or for an `entry` that had a room or
+    /// was restricted.
     pub exists: bool,
     /// The number of members.
     pub size: usize,
@@ -214,4 +221,20 @@ pub fn account_created_at(query_result: &[QueryResult]) -> Option<u64> {
     let [QueryResult::Record(Some(_)), QueryResult::Record(created)] = query_result else { return None };
     let at = || stored::decode::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
     Some(at().unwrap_or(0))
+}
+
+/// The store queries about an account, for [`is_restricted_account`].
+pub fn restriction_query() -> Vec<StoreQuery> {
+    vec![StoreQuery::Record { collection: STATE, key: ACCOUNT_RECORD.into() }]
+}
+
+/// True if the account is in a restricted group.
+pub fn is_restricted_account(query_result: &[QueryResult]) -> bool {
+    #[derive(Deserialize)]
+    struct Memberships {
+        groups: BTreeMap<String, GroupMembership>,
+    }
+    let [QueryResult::Record(Some(record))] = query_result else { return false };
+    stored::decode::<Memberships>(&record.value)
+        .is_some_and(|memberships| memberships.groups.values().any(|group| group.is_restricted))
 }

@@ -1,6 +1,6 @@
 //! Requests of sessions and operators to an account, and the markers that accounts put on presence for each other.
 
-use super::{ChildElements, FlagAttribute, TextContent};
+use super::{ChildElements, FlagAttribute, TextChildren, TextContent};
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
@@ -153,9 +153,13 @@ elements! { super::DOMAINS;
     SettleRequest = "settle" {}
 }
 
-elements! { "urn:stentor:boundaries:1";
+const BOUNDARIES: &str = "urn:stentor:boundaries:1";
+
+elements! { BOUNDARIES;
     /// In a stanza that the server has written for an account: it passes the boundaries between accounts.
     BoundaryPass = "pass" {}
+    /// In a stanza to another account of the domain: the sender's groups, and whether one of them is restricted.
+    SenderGroups = "groups" { is_restricted: bool = "restricted", ids: Vec<String> = TextChildren("id", BOUNDARIES) }
 }
 
 elements! { "urn:stentor:hidden:1";

@@ -32,6 +32,9 @@ pub struct GroupMembership {
     pub name: String,
     /// The address of the group's room.
     pub room: Option<String>,
+    /// See [`crate::groups::GroupRecord::is_restricted`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restricted: bool,
 }
 
 /// An account has stored an [`GroupUpdate`].

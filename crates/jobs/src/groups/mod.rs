@@ -2,6 +2,7 @@
 //! each change. Reads go straight to the store.
 
 mod directory;
+mod flags;
 mod store;
 mod transfer;
 

@@ -1,6 +1,6 @@
 //! The import and export of a group, which is a single transfer record.
 
-use stentor_entity_core::groups::{GroupEdit, GroupImport, NewGroupMember};
+use stentor_entity_core::groups::{GroupEdit, GroupFlags, GroupImport, NewGroupMember};
 use stentor_transfer::{
     ExportPage, ImportBatch, ImportProgress, ImportedOwner, TransferGroup, TransferRecord,
 };
@@ -70,7 +70,8 @@ impl JobContext {
         let members = members.collect();
         let is_new = !head.exists;
         let edit = GroupEdit::Put { name, has_room, members, is_new, imported: group_import, entry: None };
-        self.change_group(address, group.is_directory, edit).await?;
+        let flags = GroupFlags { is_restricted: group.is_restricted.then_some(true) };
+        self.change_group_with_flags(address, group.is_directory, edit, flags).await?;
         Ok(ImportProgress::Finished)
     }
 
@@ -83,7 +84,8 @@ impl JobContext {
         let name = stored.head.name.clone();
         let has_room = stored.head.has_room;
         let is_directory = stored.head.is_directory;
-        let group = TransferGroup { name, has_room, is_directory, members: members.collect() };
+        let is_restricted = stored.head.is_restricted;
+        let group = TransferGroup { name, has_room, is_directory, is_restricted, members: members.collect() };
         Ok(ExportPage { pieces: vec![(0, TransferRecord::Group(group))], ..ExportPage::default() })
     }
 }

@@ -4,9 +4,9 @@ use super::Driver;
 use crate::actions::Content;
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use stentor_engine::{EntityCommand, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
 use stentor_entities::KINDS;
-use stentor_entity_core::groups::{self, GroupChange, GroupEdit, NewGroupMember};
+use stentor_entity_core::groups::{self, GroupChange, GroupEdit, GroupFlags, NewGroupMember};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::scripts::LoginClaims;
@@ -68,6 +68,21 @@ impl Driver {
             GroupEdit::Remove(vec![local])
         };
         self.edit_group(edit);
+    }
+
+    pub(super) fn restrict(&mut self, person: Person, is_on: bool) {
+        let local = person.name().to_owned();
+        let created =
+            groups::account_created_at(&self.scenario.read(person.jid(), &groups::account_query())).unwrap();
+        let members = if is_on { vec![NewGroupMember { local, created, name: None }] } else { Vec::new() };
+        let name = "Restricted".to_owned();
+        let put =
+            GroupEdit::Put { name, has_room: false, members, is_new: false, imported: None, entry: None };
+        let edit = GroupEdit::WithFlags(GroupFlags { is_restricted: Some(true) }, Box::new(put));
+        let change =
+            GroupChange { id: format!("only-{}", person.name()), is_directory: false, created: None, edit };
+        self.command(groups::key(&bare(person.jid())), change.command());
+        assert_eq!(self.outcome.is_refused, self.scenario.hosts_mut().level < FormatLevel::NEWEST);
     }
 
     fn edit_group(&mut self, edit: GroupEdit) {

@@ -19,6 +19,7 @@ pub(crate) enum Connection {
 pub(super) struct Account {
     pub exists: bool,
     pub is_disabled: bool,
+    pub is_restricted: bool,
     connections: BTreeMap<Device, Connection>,
     has_push: bool,
     blocked: BTreeSet<Address>,
@@ -149,6 +150,7 @@ impl Model {
             || self.is_closed(recipient.domain())
             || self.is_banned_at(sender, recipient.domain())
             || self.blocks(recipient, sender)
+            || self.lack_common_group(recipient, sender)
     }
 
     /// Whether anything else that the sender does reaches the recipient.
@@ -169,7 +171,7 @@ impl Model {
                 || self.has_rule(Rule::ScriptRequiresContact(recipient)));
         let from_room = Verdict::open_if(may_refuse_room) & !is_refused;
         match sender {
-            Some(sender) => from_room & self.may_reach(sender, recipient),
+            Some(sender) => from_room & self.may_reach_in_room(sender, recipient),
             None => from_room,
         }
     }
@@ -268,7 +270,9 @@ impl Model {
         account.roster.remove(&contact);
         account.contacts.remove(&contact);
         // The contact's account may not learn of it.
-        let may_be_lost = self.blocks(person, contact) || self.blocks(contact, person);
+        let may_be_lost = self.blocks(person, contact)
+            || self.blocks(contact, person)
+            || self.lack_common_group(person, contact);
         let remaining = self.is_contact(contact, person) & Verdict::Maybe & may_be_lost;
         self.account_mut(contact).contacts.insert(person, remaining);
     }

@@ -1,8 +1,8 @@
-//! The boundaries that the operator draws: sealed tenants.
+//! The boundaries that the operator draws: sealed tenants, and restricted accounts.
 
-use super::Model;
+use super::{Model, Verdict};
 use crate::actions::Rule;
-use crate::cast::{Domain, Person, Room};
+use crate::cast::{Domain, Node, Person, Room};
 
 impl Model {
     /// True if nothing passes between the two domains.
@@ -13,11 +13,48 @@ impl Model {
     /// True if the person's account neither sends to the other person nor accepts anything from them.
     pub(super) fn is_cut_off_from(&self, person: Person, other: Person) -> bool {
         self.are_sealed_apart(person.domain(), other.domain())
+            || (self.is_restricted(person) && other.domain() != person.domain())
     }
 
     /// True if the person's account neither sends to the room nor accepts anything from it.
     pub(super) fn is_cut_off_from_room(&self, person: Person, room: Room) -> bool {
+        let is_of_own_group = room == Room::Sales && self.group.contains(&person);
         self.are_sealed_apart(person.domain(), room.host())
+            || (self.is_restricted(person) && !is_of_own_group)
+    }
+
+    pub(super) fn is_restricted(&self, person: Person) -> bool {
+        self.account(person).is_restricted
+    }
+
+    /// True if two accounts of one domain need a common group to reach each other, and have none.
+    pub(super) fn lack_common_group(&self, one: Person, other: Person) -> bool {
+        one != other
+            && one.domain() == other.domain()
+            && (self.is_restricted(one) || self.is_restricted(other))
+            && !self.share_group(one, other)
+    }
+
+    /// Whether the sender reaches the recipient through a room that both reach. There they need no common group.
+    pub(super) fn may_reach_in_room(&self, sender: Person, recipient: Person) -> Verdict {
+        if !self.lack_common_group(sender, recipient) {
+            return self.may_reach(sender, recipient);
+        }
+        let mut unrestricted = self.clone();
+        unrestricted.account_mut(sender).is_restricted = false;
+        unrestricted.account_mut(recipient).is_restricted = false;
+        unrestricted.may_reach(sender, recipient)
+    }
+
+    /// Whether the restrictions of the person and of the owner leave the node to the person.
+    pub(super) fn may_reach_node(&self, node: Node, person: Person) -> Verdict {
+        if node.is_personal {
+            return (!self.is_cut_off_from(person, node.owner)
+                && !self.lack_common_group(person, node.owner))
+            .into();
+        }
+        // The node may not learn who the contacts of a restricted owner are.
+        Verdict::open_if(self.is_restricted(node.owner)) & !self.is_restricted(person)
     }
 
     /// Applies the boundaries that have moved since `before`. Like a block, a boundary holds back waiting messages.

@@ -190,6 +190,7 @@ impl Model {
             Action::Unfriend { by, contact } => self.unfriend(by.person, contact),
             Action::Block { by, address, is_on } => self.block(by.person, address, is_on),
             Action::GroupMember { account, is_on } => self.set_group_member(account, is_on),
+            Action::Restrict { account, is_on } => self.account_mut(account).is_restricted = is_on,
             Action::SetRule { rule, is_on } => self.set_rule(rule, is_on),
             Action::Restart { is_crash } => self.restart(is_crash),
             Action::CreateRoom { by, room, owner } => self.create_room(by, room, owner),

@@ -35,7 +35,10 @@ impl Model {
             self.is_closed(host) || self.is_banned_at(person, host) || (node.is_personal && is_blocked);
         let is_open =
             is_blocked || self.blocks(person, node.owner) || self.is_banned_at(node.owner, person.domain());
-        self.has_node_access(node, person) & Verdict::open_if(is_open) & !is_refused
+        self.has_node_access(node, person)
+            & self.may_reach_node(node, person)
+            & Verdict::open_if(is_open)
+            & !is_refused
     }
 
     /// With `strangers = false`, a subscription is refused if its notifications would be. A service is nobody's contact.

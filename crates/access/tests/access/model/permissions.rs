@@ -75,6 +75,9 @@ impl Model {
                     && self.has_account(account)
                     && self.group.contains(&account) != is_on
             }
+            Action::Restrict { account, is_on } => {
+                self.is_manageable(account) && self.is_restricted(account) != is_on
+            }
             Action::SetRule { rule, is_on } => self.has_rule(rule) != is_on && self.can_apply(rule),
             Action::Chat { by, to, content } => {
                 let from = by.person();
@@ -217,6 +220,8 @@ impl Model {
     pub(crate) fn verdict(&self, action: Action) -> Verdict {
         match action {
             Action::Connect(device) => self.is_active(device.person).into(),
+            // It needs the newest format level.
+            Action::Restrict { .. } => Verdict::Maybe,
             // These are judged by where their token appears, since a refusal may be silent.
             Action::Chat { .. }
             | Action::ChatDuringPushOutage { .. }
@@ -283,7 +288,12 @@ impl Model {
             Action::SubscribeToNode { by, node } => self.may_subscribe_to_node(node, by.person),
             Action::ReadNode { by, node } => self.may_read_node(node, by.person),
             Action::Publish { by, node } => {
-                Verdict::open_if(self.account(node.owner).is_disabled) & (by.person() == node.owner)
+                let is_allowed =
+                    by.person() == node.owner && (node.is_personal || !self.is_restricted(node.owner));
+                Verdict::open_if(self.account(node.owner).is_disabled) & is_allowed
+            }
+            Action::ConfigureNode { node, .. } | Action::AffiliateAtNode { node, .. } => {
+                (node.is_personal || !self.is_restricted(node.owner)).into()
             }
             Action::ReadArchive { by, of, .. } => (by.person == of).into(),
             Action::ReadRoomArchive { by, room, .. } => self.may_read_room(room, by),
@@ -293,7 +303,7 @@ impl Model {
             Action::ListRooms { by, room, .. } => {
                 let is_other_tenant = by.person.is_local() && by.person.domain() != room.host();
                 let is_refused = self.is_closed(room.host()) || self.is_banned_at(by.person, room.host());
-                (!is_other_tenant && !is_refused).into()
+                (!is_other_tenant && !is_refused && !self.is_restricted(by.person)).into()
             }
             _ => Verdict::Yes,
         }
@@ -332,7 +342,12 @@ impl Model {
         let is_open = from == Affiliation::Owner || by.person() == Some(person);
         let is_in_group = room == Room::Sales && self.group.contains(&person);
         let removes_group_member = is_in_group && from >= Affiliation::Member && to == Affiliation::None;
-        self.may_administer(by, room, least) & Verdict::open_if(is_open) & !removes_group_member
+        let is_forbidden_invitation =
+            to >= Affiliation::Member && by.person().is_some_and(|by| self.is_restricted(by));
+        self.may_administer(by, room, least)
+            & Verdict::open_if(is_open)
+            & !removes_group_member
+            & !is_forbidden_invitation
     }
 
     /// An admin who does not take part may moderate too.
@@ -371,5 +386,6 @@ impl Model {
         self.may_send_to_room(by, room)
             & (self.may_write(by, room) | Verdict::Maybe)
             & (is_allowed && self.affiliation(room, person) != Affiliation::Outcast)
+            & !self.is_restricted(by.person)
     }
 }

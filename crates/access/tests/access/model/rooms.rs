@@ -307,7 +307,7 @@ impl Model {
 
     /// Whether a subscription that somebody makes for a person takes effect.
     pub(super) fn may_subscribe_other(&self, by: Option<Person>, room: Room, person: Person) -> Verdict {
-        let reach = by.map_or(Verdict::Yes, |by| self.may_reach(by, person));
+        let reach = by.map_or(Verdict::Yes, |by| self.may_reach_in_room(by, person));
         let may_refuse_room = !self.may_reach_through(room, None, person).is_certain();
         reach & Verdict::open_if(may_refuse_room) & self.is_admitted(room, person)
     }

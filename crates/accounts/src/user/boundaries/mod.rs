@@ -1,9 +1,13 @@
-//! The boundaries that the operator draws around an account: those of sealed tenants.
+//! The boundaries that the operator draws around an account: those of sealed tenants and of restricted groups.
 //!
 //! An address beyond a boundary is treated like one that the account has blocked ([`User::is_blocked`]). So all that
 //! respects a block also respects a boundary: delivery, presence, personal nodes, room subscriptions and push.
+//! Between two accounts of one domain, the address does not show the boundary. There the recipient decides
+//! ([`sender_groups`]).
 
 mod refresh;
+mod restricted;
+mod sender_groups;
 
 use super::User;
 use super::feature::StanzaDirection;
@@ -14,15 +18,21 @@ use stentor_entity_core::protocol::accounts::BoundaryPass;
 use stentor_entity_core::stanza::xep_0045_status as status;
 use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
+const BOUNDARY_TEXT: &str = "Your account cannot reach this address.";
+
 /// The error for a stanza that would cross a boundary. It does not show whether the address exists.
 fn boundary_error() -> StanzaError {
-    StanzaError::new(StanzaCondition::Forbidden).with_text("Your account cannot reach this address.")
+    StanzaError::new(StanzaCondition::Forbidden).with_text(BOUNDARY_TEXT)
 }
 
 impl User {
     /// True if the address alone shows that it lies beyond a boundary.
     pub(super) fn is_beyond_boundary(&self, other: &Jid) -> bool {
+        if other.domain() == self.jid.domain() {
+            return false;
+        }
         self.hosts.are_sealed_apart(self.jid.domain(), other.domain())
+            || self.is_restricted() && !self.is_open_to_restricted(other)
     }
 
     /// The error for a stanza that would cross a boundary.
@@ -32,7 +42,15 @@ impl User {
         stanza: &Stanza,
     ) -> Option<StanzaError> {
         let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
-        other.is_some_and(|other| self.is_beyond_boundary(other)).then(boundary_error)
+        if other.is_some_and(|other| {
+            self.is_beyond_boundary(other) && !self.is_for_push_service(other, direction, stanza)
+        }) {
+            return Some(boundary_error());
+        }
+        if direction == StanzaDirection::Sent && self.is_restricted() {
+            return self.check_restricted_action(stanza);
+        }
+        None
     }
 
     /// True for the presence with which a room of this server tells a client that a boundary has put it outside.

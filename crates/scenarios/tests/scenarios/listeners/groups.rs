@@ -1,6 +1,7 @@
 //! Groups: their members are on each other's rosters, and in their room.
 
 mod identities;
+mod restricted;
 
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey};

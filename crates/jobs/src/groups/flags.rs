@@ -1,0 +1,30 @@
+//! Sets and reads the flags of groups.
+
+use stentor_engine::{EntityKey, FormatLevel};
+use stentor_entity_core::groups::{GroupEdit, GroupFlags, is_restricted_account, restriction_query};
+use stentor_xmpp::BareJid;
+
+use crate::{ControlError, ControlResult, JobContext};
+
+impl JobContext {
+    /// Changes a group like [`Self::change_group`], and sets these flags with the same write.
+    pub async fn change_group_with_flags(
+        &self,
+        group: &BareJid,
+        is_directory: bool,
+        edit: GroupEdit,
+        flags: GroupFlags,
+    ) -> ControlResult<usize> {
+        if flags == GroupFlags::default() {
+            return self.change_group(group, is_directory, edit).await;
+        }
+        let level = self.administration.level();
+        level.require(FormatLevel::NEWEST, "this setting of a group").map_err(ControlError::refused)?;
+        self.change_group(group, is_directory, GroupEdit::WithFlags(flags, Box::new(edit))).await
+    }
+
+    /// True if the account is in a restricted group.
+    pub async fn is_restricted(&self, account: &BareJid) -> ControlResult<bool> {
+        Ok(is_restricted_account(&self.read(EntityKey::User(account.clone()), restriction_query()).await?))
+    }
+}
