@@ -92,7 +92,7 @@ async function chores(page, step) {
   await press(page, "Groups");
   await press(page, "Create a group");
   await page.click("[data-all]");
-  await send(page, "group", { group: "office", name: MARKUP }, "td", MARKUP);
+  await send(page, "group", { name: MARKUP }, "td", MARKUP);
   await press(page, MARKUP);
   await shows(page, ".facts", "Members32");
   await fits(page, "members");

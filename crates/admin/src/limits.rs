@@ -39,6 +39,9 @@ pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest reply is a page of sessions.
 pub const CONTROL_REPLY_BYTES_MAX: usize = 4 << 20;
 
+/// Ids that are tried for a new group that has only a name. Each costs two reads of the store.
+pub const GROUP_IDS_TRIED_MAX: usize = 100;
+
 /// Groups of one invitation.
 pub const INVITATION_GROUPS_MAX: usize = 50;
 

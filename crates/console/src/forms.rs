@@ -2,8 +2,8 @@
 //!
 //! Field names that begin with `_` belong to the console: `_proof` is the CSRF token, `_sure` confirms a destructive
 //! operation, `_back` is the previous page, `_next` is the page to show afterwards, `_run` starts a read-only
-//! operation, `_domain` is the domain for names that are typed without one, and `_shown` has the values that the form
-//! showed (`edits.rs`).
+//! operation, `_domain` is the domain for names that are typed without one, `_task` reduces a form to one task
+//! (`group_forms.rs`), and `_shown` has the values that the form showed (`edits.rs`).
 
 use actix_web::http::StatusCode;
 use askama::Template;
@@ -12,6 +12,7 @@ use stentor_admin::limits::CONTROL_SHORT_TIMEOUT;
 use stentor_admin::{ControlError, FieldKind, InputField, OperationEffect, OperationEntry, OperationResult};
 
 use crate::edits::{CurrentValues, FormEdits, SHOWN_FIELD};
+use crate::group_forms::{self, GroupTask};
 use crate::humanize::sentence;
 use crate::inputs::{FieldOption, FormContext, FormInput};
 use crate::layout::error_status;
@@ -64,6 +65,10 @@ impl OperationForm {
         }
         let is_reading = is_reading(entry);
         let has_dry_run = fields.iter().any(|field| field.name == "dry_run");
+        let task = GroupTask::find(entry, values);
+        if let Some(task) = task {
+            fields = task.visible_fields(&fields);
+        }
         let inputs = form_context.inputs(fields, values);
         let has_choice = !form_context.is_named
             && form_context.domains.len() > 1
@@ -72,6 +77,7 @@ impl OperationForm {
         let shown = form_context.current_values().map(CurrentValues::to_json).unwrap_or_default();
         let kept = ["_back", "_next", "_domain"].map(|name| (name, values.get(name)));
         let hidden = kept.into_iter().chain([own, (SHOWN_FIELD, shown.as_str())]);
+        let hidden = hidden.chain(task.map(GroupTask::hidden_values).unwrap_or_default());
         Self {
             entry,
             notice: None,
@@ -85,7 +91,7 @@ impl OperationForm {
             is_reading,
             confirmation: confirmation(entry),
             has_dry_run,
-            button: titles::button(entry),
+            button: task.map_or_else(|| titles::button(entry), |task| task.title.to_owned()),
             back: safe_return_path(values.get("_back")).to_owned(),
         }
     }
@@ -132,7 +138,10 @@ fn safe_return_path(address: &str) -> &str {
 }
 
 fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> ConsolePage {
-    let (title, intro) = titles::heading(entry);
+    let (title, intro) = match GroupTask::find(entry, values) {
+        Some(task) => (task.title.to_owned(), task.intro.to_owned()),
+        None => titles::heading(entry),
+    };
     let back = safe_return_path(values.get("_back"));
     match section_of(&request.path) {
         own if !own.is_empty() && values.get("_back").is_empty() => {
@@ -299,6 +308,9 @@ async fn call(
         request.check_password_length(password)?;
     }
     let mut input = request.parse_form(entry, &form_context.domain, values).await?;
+    if fields.iter().any(|field| field.name == "group") {
+        group_forms::check_typed_names(&input)?;
+    }
     if edits.changed.is_empty() && current.as_ref().is_some_and(|current| current.is_only_subject(&input)) {
         return Ok(None);
     }

@@ -31,8 +31,12 @@ pub(crate) struct FormContext {
     pub is_named: bool,
     /// The first accounts of that domain, if a field takes one.
     pub accounts: Vec<FieldOption>,
-    /// The first groups of that domain, if a field takes several.
+    /// True if the domain has further accounts.
+    has_more_accounts: bool,
+    /// The first groups of that domain, if a field takes some.
     groups: Vec<FieldOption>,
+    /// True if the domain has further groups.
+    has_more_groups: bool,
     /// The current values, if the form edits some. The error says why they could not be read.
     pub current: OperationResult<Option<CurrentValues>>,
 }
@@ -54,7 +58,9 @@ impl FormContext {
             domain,
             is_named: named.is_some(),
             accounts: Vec::new(),
+            has_more_accounts: false,
             groups: Vec::new(),
+            has_more_groups: false,
             current,
         };
         let is_new = matches!(entry.metadata.name, "user.add" | "group.remove");
@@ -63,11 +69,12 @@ impl FormContext {
                 .iter()
                 .any(|field| takes_account(field) && (field.is_list || values.get(&field.name).is_empty()))
         {
-            known.accounts =
+            (known.accounts, known.has_more_accounts) =
                 first_accounts(request, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
-        if fields.iter().any(takes_groups) {
-            known.groups = first_groups(request, &known.domain).await.unwrap_or_default();
+        if let Some(field) = fields.iter().find(|field| takes_groups(field) || takes_optional_group(field)) {
+            (known.groups, known.has_more_groups) =
+                first_groups(request, &known.domain, field).await.unwrap_or_default();
         }
         known
     }
@@ -131,12 +138,16 @@ impl FormContext {
             (option, is_ticked)
         };
         let boxes = offered.into_iter().map(with_state).collect();
-        FormInput { value: if field.is_list { rest.join("\n") } else { value.clone() }, boxes, field }
+        let is_cut = (field.is_list && takes_account(&field) && self.has_more_accounts)
+            || (takes_groups(&field) && self.has_more_groups);
+        let groups = if takes_optional_group(&field) { self.groups.clone() } else { Vec::new() };
+        let value = if field.is_list { rest.join("\n") } else { value.clone() };
+        FormInput { value, boxes, is_cut, groups, field }
     }
 }
 
-/// The first accounts of a host, or of all hosts if `host` is empty.
-async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<Vec<FieldOption>> {
+/// The first accounts of a host, or of all hosts if `host` is empty, and whether there are more.
+async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<(Vec<FieldOption>, bool)> {
     let input = user_list::List {
         host: parse_optional("host", host)?,
         prefix: None,
@@ -150,23 +161,36 @@ async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult
         value: jid.to_owned(),
         name: profiles.get(jid).and_then(|profile| profile.name.clone()).unwrap_or_default(),
     };
-    Ok(addresses.into_iter().map(option).collect())
+    Ok((addresses.into_iter().map(option).collect(), list.has_more))
 }
 
-async fn first_groups(request: &ConsoleRequest, host: &str) -> OperationResult<Vec<FieldOption>> {
+/// The first groups of a host that this field can take, and whether there are more.
+async fn first_groups(
+    request: &ConsoleRequest,
+    host: &str,
+    field: &InputField,
+) -> OperationResult<(Vec<FieldOption>, bool)> {
     let input = group_list::List {
         host: parse_optional("host", host)?,
         prefix: None,
         limit: Some(SUGGESTED_ACCOUNTS_MAX as u16),
         after: None,
     };
-    // The directory decides who is in its groups.
-    let groups = request.call(&input).await?.entries.into_iter().filter(|entry| !entry.is_directory);
-    Ok(groups.map(|entry| FieldOption { value: entry.group, name: entry.name }).collect())
+    let mut list = request.call(&input).await?;
+    if takes_groups(field) {
+        // Such a field adds somebody to groups, and the directory decides who is in its own.
+        list.entries.retain(|entry| !entry.is_directory);
+    }
+    let groups = list.entries.into_iter().map(|entry| FieldOption { value: entry.group, name: entry.name });
+    Ok((groups.collect(), list.has_more))
 }
 
 fn takes_groups(field: &InputField) -> bool {
     field.is_list && field.format == "group"
+}
+
+fn takes_optional_group(field: &InputField) -> bool {
+    !field.is_list && !field.is_required && field.format == "group" && field.name == "group"
 }
 
 fn takes_account(field: &InputField) -> bool {
@@ -179,6 +203,10 @@ pub(crate) struct FormInput {
     pub value: String,
     /// The values of a list that can be ticked, each with its state.
     pub boxes: Vec<(FieldOption, bool)>,
+    /// True if there are more values than boxes.
+    pub is_cut: bool,
+    /// The groups that the field suggests.
+    pub groups: Vec<FieldOption>,
 }
 
 /// The label of a field.
@@ -236,7 +264,9 @@ impl FormInput {
             }
             None => sentence(&text),
         };
-        if self.needs_domain() {
+        if self.needs_domain() && self.field.format == "group" {
+            help += " The group's name is enough.";
+        } else if self.needs_domain() {
             help += " The part before the @ is enough.";
             if self.field.format == "address" {
                 help += " If an account name looks like a domain, add a trailing dot to mean the domain.";

@@ -12,6 +12,7 @@ mod edits;
 mod export;
 mod forms;
 mod generic_output;
+mod group_forms;
 mod guard;
 mod humanize;
 mod inputs;

@@ -8,6 +8,7 @@ use crate::limits::BUTTON_BYTES_MAX;
 
 /// The title and button text of operations whose help mentions a terminal, or begins with a verb that says too little.
 const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
+    ("announce", "Send an announcement", "Send"),
     ("archive.export", "Show an account's archive", "Show"),
     ("block.list", "Addresses that an account has blocked", "Show"),
     ("cluster.dismiss", "Dismiss a crashed cluster member", "Dismiss"),

@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::limits::{ALERT_NAMES_MAX, HEALTH_CHECK_TIMEOUT};
-use crate::{ControlResult, JobContext, certificates, job, providers, push, webhooks};
+use crate::{ControlResult, JobContext, certificates, groups, job, providers, push, webhooks};
 
 /// The checks of the parts in this crate.
 pub const HEALTH_CHECKS: &[HealthCheck<JobContext>] = &[
     certificates::EXPIRY_HEALTH,
     certificates::DOMAIN_HEALTH,
+    groups::HEALTH,
     providers::HEALTH,
     providers::ldap::HEALTH,
     push::HEALTH,
@@ -57,6 +58,8 @@ pub enum AlertSubject {
     Webhook,
     /// The LDAP directory of a domain.
     Directory,
+    /// A group that is too large.
+    Group,
     /// A service that checks logins.
     Provider,
     /// A background job.
@@ -89,6 +92,7 @@ impl AlertSubject {
         (Self::Queue, "queue", "Full queue"),
         (Self::Webhook, "webhook", "Webhook"),
         (Self::Directory, "directory", "Directory"),
+        (Self::Group, "group", "Groups"),
         (Self::Provider, "provider", "Logins"),
         (Self::Job, "job", "Job"),
         (Self::Report, "report", "Reports"),
@@ -105,7 +109,10 @@ impl AlertSubject {
 
     /// True if its alerts concern the whole cluster, whichever member reports them.
     pub fn is_cluster_wide(self) -> bool {
-        matches!(self, Self::Member | Self::Component | Self::Webhook | Self::Directory | Self::Report)
+        matches!(
+            self,
+            Self::Member | Self::Component | Self::Webhook | Self::Directory | Self::Group | Self::Report
+        )
     }
 
     /// An alert that can wait.

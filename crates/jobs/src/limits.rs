@@ -18,6 +18,10 @@ pub const GROUP_CHANGE_BYTES_MAX: usize = 2 << 20;
 
 /// New members of a group whose accounts are read at a time.
 pub const GROUP_ACCOUNT_READ_BATCH_SIZE: usize = 32;
+/// Accounts that one change adds to a group of everybody. With the longest names, they fit [`GROUP_CHANGE_BYTES_MAX`].
+pub(crate) const GROUP_ADDITION_BATCH_SIZE: usize = 1_000;
+/// Domains whose groups the health check reads. Each costs a read of the store, and the check has a second.
+pub(crate) const GROUP_HEALTH_DOMAINS_MAX: usize = 100;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 

@@ -243,6 +243,9 @@ pub struct TransferGroup {
     /// True if its members reach only the people and rooms of their own groups.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restricted: bool,
+    /// True if each account of its domain is a member, also one that is created later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_everybody: bool,
     /// The addresses of its members, each with the name under which the others see it.
     pub members: BTreeMap<String, Option<String>>,
 }

@@ -12,12 +12,12 @@ use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::groups::{self, ACCOUNT_RECORD, account_created_at, account_query};
 use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
 use stentor_entity_core::protocol::groups::{
-    GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
+    GroupAccountCreation, GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
 };
 use stentor_entity_core::protocol::nodes::SetBookmark;
 use stentor_entity_core::protocol::{InternalElement, json};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
-use stentor_xmpp::{Stanza, StanzaKind};
+use stentor_xmpp::{Stanza, StanzaKind, is_guest};
 
 /// Groups of one account. A further one does not take it as a member.
 const GROUPS_MAX: usize = 1_000;
@@ -39,15 +39,10 @@ impl AccountListener for AccountGroups {
 
     #[inline]
     fn on_fact(account: &mut AccountGroupsView<'_>, fact: AccountFact<'_>) {
-        if let AccountFact::Removing { .. } = fact {
-            let key = groups::key(account.jid());
-            let reports = account
-                .groups
-                .iter()
-                .map(|(id, membership)| GroupMemberRemoval { id: id.clone(), created: membership.created });
-            let reports: Vec<_> =
-                reports.map(|removal| (key.clone(), removal.to_message(account.jid(), key.jid()))).collect();
-            account.post(reports);
+        match fact {
+            AccountFact::Created | AccountFact::Imported => account.report_creation(),
+            AccountFact::Removing { .. } => account.report_removal(),
+            _ => {}
         }
     }
 
@@ -158,6 +153,35 @@ fn bookmark_change(before: Option<&GroupMembership>, update: &GroupUpdate) -> Op
 }
 
 impl AccountGroupsView<'_> {
+    /// Asks the host's groups of everybody to add the account. A guest joins none.
+    fn report_creation(&mut self) {
+        let Some(rules) = self.hosts().domains.rules(self.jid().domain()) else { return };
+        if is_guest(self.jid()) {
+            return;
+        }
+        let created = self.created();
+        let reports =
+            rules.groups_of_everybody.iter().map(|id| GroupAccountCreation { id: id.clone(), created });
+        let reports: Vec<_> = reports.collect();
+        self.post_to_groups(&reports);
+    }
+
+    fn report_removal(&mut self) {
+        let reports = self
+            .groups
+            .iter()
+            .map(|(id, membership)| GroupMemberRemoval { id: id.clone(), created: membership.created });
+        let reports: Vec<_> = reports.collect();
+        self.post_to_groups(&reports);
+    }
+
+    fn post_to_groups(&mut self, reports: &[impl InternalElement]) {
+        let key = groups::key(self.jid());
+        let messages: Vec<_> =
+            reports.iter().map(|report| (key.clone(), report.to_message(self.jid(), key.jid()))).collect();
+        self.post(messages);
+    }
+
     /// Passes a change to the listener that manages the bookmarks, as a part of this request.
     fn bookmark(&mut self, request: &IqRequest<'_>, change: Option<SetBookmark>) -> HandlerResult {
         change.map_or(Ok(HandlerResponse::Empty), |change| {

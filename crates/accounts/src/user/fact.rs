@@ -14,6 +14,8 @@ use stentor_xmpp::{BareJid, Jid, Stanza};
 pub(crate) enum AccountFact<'a> {
     /// The account is new. An imported one is not.
     Created,
+    /// An import has created the account.
+    Imported,
     /// The account was disabled, or enabled.
     StatusChanged { is_disabled: bool },
     /// The claims of the account's token have changed, and rooms have scripts that may depend on them.

@@ -91,6 +91,9 @@ impl AdminContext {
         domain: &str,
         text: &str,
     ) -> OperationResult<String> {
+        if field.format == "group" && !text.is_empty() && !text.contains('@') {
+            return self.typed_group(caller, domain, text.trim_matches('\u{feff}').trim()).await;
+        }
         Ok(match TypedAddress::read(text, &field.format) {
             TypedAddress::Exact(address) => address.to_owned(),
             TypedAddress::Name(name) if field.format == "room" => {

@@ -1,22 +1,24 @@
-//! `stentor announce`: a message from the server to all accounts, or to those online.
+//! `stentor announce`: a message from the server to all accounts, to a group, or to those online.
 
 use clap::Args;
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::EntityKey;
 use stentor_entity_core::admin_tasks::{AdminCommand, Announcement, AnnouncementOutcome};
+use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until};
 
 use crate::cli::{CliError, CliSession, plural};
-use crate::inputs::DomainInput;
-use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_INTERVAL};
+use crate::inputs::{DomainInput, GroupJid};
+use crate::limits::{ANNOUNCEMENT_BYTES_MAX, ANNOUNCEMENT_INTERVAL, WALK_PAGE_SIZE};
 use crate::walk::{EntityWalk, WalkTarget, record_failure};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
 };
 
-/// Send an announcement from the server to all accounts, or only to the accounts that are online
+/// Send an announcement from the server to all accounts, to a group, or only to those who are online
 ///
 /// An account receives the same text only once in 24 hours, so it is safe to repeat an announcement after an
 /// interruption.
@@ -29,6 +31,9 @@ pub struct Announce {
     /// Send only to the accounts of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
+    /// Send only to the members of this group
+    #[arg(long)]
+    pub group: Option<GroupJid>,
     /// Send only to accounts that are online
     #[arg(long)]
     #[serde(default)]
@@ -52,6 +57,39 @@ pub struct AnnouncementReport {
     pub failed: u64,
 }
 
+impl AnnouncementReport {
+    /// Sends an announcement to a page of accounts, and counts the outcomes. It takes its time, to limit the load.
+    async fn send_to(
+        &mut self,
+        context: &AdminContext,
+        caller: &Caller,
+        accounts: &[EntityKey],
+        announcement: &AdminCommand,
+    ) -> OperationResult<()> {
+        let earliest = Instant::now() + ANNOUNCEMENT_INTERVAL * accounts.len() as u32;
+        let results =
+            join_all(accounts.iter().map(|account| context.run_task(account, announcement.clone()))).await;
+        for (account, result) in accounts.iter().zip(results) {
+            match result {
+                Ok(Some(AnnouncementOutcome::Sent)) => self.sent += 1,
+                Ok(Some(AnnouncementOutcome::Repeated)) => self.repeated += 1,
+                Ok(Some(AnnouncementOutcome::Refused)) => self.refused += 1,
+                Ok(Some(AnnouncementOutcome::Offline) | None) => {}
+                Err(error) => record_failure(&mut self.failed, account, &error)?,
+            }
+        }
+        caller.report_progress(format!("sent to {}", plural(self.sent + self.repeated, "account")));
+        sleep_until(earliest).await;
+        Ok(())
+    }
+}
+
+async fn members_of(context: &AdminContext, group: &GroupJid) -> OperationResult<Vec<EntityKey>> {
+    let stored = context.group(group).await?;
+    let accounts = stored.members().filter_map(|(local, _)| BareJid::new(Some(local), group.domain()).ok());
+    Ok(accounts.map(EntityKey::User).collect())
+}
+
 /// The text of a message from the server, with plain ends of lines. `what` names it in the error.
 pub(super) fn validate_text(what: &str, text: &str) -> OperationResult<String> {
     let text = text.replace("\r\n", "\n");
@@ -73,12 +111,28 @@ impl Operation for Announce {
     type Output = AnnouncementReport;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
-            .detail(self.online.then(|| "online".to_owned()))
+        let online = self.online.then(|| "online".to_owned());
+        match &self.group {
+            Some(group) => OperationTarget::domain(group.domain())
+                .detail(online.map_or_else(|| group.to_string(), |online| format!("{group}: {online}"))),
+            None => OperationTarget::filtered(self.host.as_deref().map(String::as_str)).detail(online),
+        }
+    }
+
+    fn validate(&self) -> OperationResult<()> {
+        match (&self.group, &self.host) {
+            (Some(group), Some(host)) if group.domain() != host.as_str() => {
+                Err(ControlError::bad_request(format!("{group} is not in the domain {host}")))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AnnouncementReport> {
-        let scope = context.scope(self.host.as_ref(), caller)?;
+        let scope = match &self.group {
+            Some(group) => Some(group.domain().to_owned()),
+            None => context.scope(self.host.as_ref(), caller)?,
+        };
         if let Some(domain) = &scope {
             context.require_open(domain)?;
         }
@@ -88,28 +142,20 @@ impl Operation for Announce {
             self.key.as_deref().unwrap_or_default(),
             self.online,
         ));
+        let mut report = AnnouncementReport::default();
+        if let Some(group) = &self.group {
+            for accounts in members_of(context, group).await?.chunks(WALK_PAGE_SIZE) {
+                report.send_to(context, caller, accounts, &admin_command).await?;
+            }
+            return Ok(report);
+        }
         let mut walk = EntityWalk::new(
             context,
             if self.online { WalkTarget::Loaded } else { WalkTarget::Accounts },
             scope.as_deref(),
         );
-        let mut report = AnnouncementReport::default();
         while let Some(accounts) = walk.next_page().await? {
-            let earliest = Instant::now() + ANNOUNCEMENT_INTERVAL * accounts.len() as u32;
-            let results =
-                join_all(accounts.iter().map(|account| context.run_task(account, admin_command.clone())))
-                    .await;
-            for (account, result) in accounts.iter().zip(results) {
-                match result {
-                    Ok(Some(AnnouncementOutcome::Sent)) => report.sent += 1,
-                    Ok(Some(AnnouncementOutcome::Repeated)) => report.repeated += 1,
-                    Ok(Some(AnnouncementOutcome::Refused)) => report.refused += 1,
-                    Ok(Some(AnnouncementOutcome::Offline) | None) => {}
-                    Err(error) => record_failure(&mut report.failed, account, &error)?,
-                }
-            }
-            caller.report_progress(format!("sent to {}", plural(report.sent + report.repeated, "account")));
-            sleep_until(earliest).await;
+            report.send_to(context, caller, &accounts, &admin_command).await?;
         }
         Ok(report)
     }

@@ -1,17 +1,21 @@
-//! `stentor group list` and `stentor group show`.
+//! `stentor group list`, `search` and `show`.
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::{DISABLED, collection};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord, MemberRecord};
 use stentor_xmpp::BareJid;
 
 use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{DomainInput, GroupJid};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_CHARS_MAX, SEARCH_RESULTS_MAX};
 use crate::range::AddressRange;
 use crate::{
-    AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
-    OperationTarget, ResultPage,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget, ResultPage,
 };
 
 /// List the groups of a domain
@@ -82,6 +86,9 @@ pub struct GroupEntry {
     /// True if the members reach only the people and rooms of their own groups.
     #[serde(default)]
     pub is_restricted: bool,
+    /// True if each account of the domain is a member, also one that is created later.
+    #[serde(default)]
+    pub has_everybody: bool,
 }
 
 impl GroupEntry {
@@ -98,6 +105,7 @@ impl GroupEntry {
             },
             is_directory: group_record.is_directory,
             is_restricted: group_record.is_restricted,
+            has_everybody: group_record.has_everybody,
         }
     }
 
@@ -105,6 +113,27 @@ impl GroupEntry {
     pub fn source(&self) -> &'static str {
         if self.is_directory { "the directory" } else { "administrators" }
     }
+}
+
+/// The first `limit` of these groups of a host.
+fn page_of(
+    context: &AdminContext,
+    host: &str,
+    found: &[(String, GroupRecord)],
+    limit: usize,
+) -> ResultPage<GroupEntry> {
+    let entry = |(id, group_record): &(String, GroupRecord)| {
+        Some(GroupEntry::new(context, &BareJid::new(Some(id), host).ok()?, group_record))
+    };
+    ResultPage::new(found.iter().take(limit).filter_map(entry).collect(), found.len() > limit)
+}
+
+fn format_page(page: &ResultPage<GroupEntry>) -> Vec<String> {
+    let row = |entry: &GroupEntry| {
+        let room = entry.room.as_deref().unwrap_or("-");
+        [&entry.group, &entry.name, &entry.size.to_string(), room, entry.source()].map(str::to_owned).to_vec()
+    };
+    table(&["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"], &page.entries.iter().map(row).collect::<Vec<_>>())
 }
 
 impl Operation for List {
@@ -122,30 +151,55 @@ impl Operation for List {
         let range = AddressRange::new(self.prefix, after, self.limit)?;
         let mut found = context.groups(&host, range.after.as_deref(), range.limit + 1).await?;
         found.retain(|(id, _)| range.contains(id));
-        let entry = |(id, group_record): &(String, GroupRecord)| {
-            Some(GroupEntry::new(context, &BareJid::new(Some(id), &host).ok()?, group_record))
-        };
-        Ok(ResultPage::new(
-            found.iter().take(range.limit).filter_map(entry).collect(),
-            found.len() > range.limit,
-        ))
+        Ok(page_of(context, &host, &found, range.limit))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let row = |entry: &GroupEntry| {
-            let room = entry.room.as_deref().unwrap_or("-");
-            [&entry.group, &entry.name, &entry.size.to_string(), room, entry.source()]
-                .map(str::to_owned)
-                .to_vec()
-        };
-        table(
-            &["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"],
-            &page.entries.iter().map(row).collect::<Vec<_>>(),
-        )
+        format_page(page)
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.print_all_pages(self, |list, last| list.after = last.group.parse().ok())
+    }
+}
+
+/// Find groups by any part of their name or id
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Search {
+    /// The text to look for, such as 5a
+    pub text: String,
+    /// The domain [default: the first domain]
+    #[arg(long)]
+    pub host: Option<DomainInput>,
+}
+
+impl Operation for Search {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.search", AdminRole::Read, OperationEffect::Reads);
+    type Output = ResultPage<GroupEntry>;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
+        if self.text.chars().count() > SEARCH_CHARS_MAX {
+            return Err(ControlError::bad_request(format!(
+                "the search text must be at most {SEARCH_CHARS_MAX} characters long"
+            )));
+        }
+        let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
+        let found = context.search_groups(&host, &self.text, SEARCH_RESULTS_MAX + 1).await?;
+        Ok(page_of(context, &host, &found, SEARCH_RESULTS_MAX))
+    }
+
+    fn format_output(&self, page: &Self::Output) -> Vec<String> {
+        let mut lines = format_page(page);
+        if page.has_more {
+            lines.push("further groups match; search for a longer text".to_owned());
+        }
+        lines
     }
 }
 
@@ -179,6 +233,25 @@ pub struct GroupMember {
     /// The number of other members that are missing from the account's contact list, because the list is
     /// full.
     pub missing: usize,
+    /// True if the account is disabled.
+    #[serde(default)]
+    pub is_disabled: bool,
+}
+
+impl GroupMember {
+    /// Completes a member's record from the store, so that no account is loaded.
+    async fn read(
+        context: &AdminContext,
+        domain: &str,
+        local: &str,
+        record: &MemberRecord,
+    ) -> OperationResult<Self> {
+        let jid = BareJid::new(Some(local), domain).map_err(ControlError::unexpected)?;
+        let query = StoreQuery::Record { collection: collection::STATE, key: DISABLED.into() };
+        let rows = context.read(EntityKey::User(jid.clone()), vec![query]).await?;
+        let is_disabled = matches!(rows.as_slice(), [QueryResult::Record(Some(_))]);
+        Ok(Self { jid: jid.to_string(), name: record.name.clone(), missing: record.missing, is_disabled })
+    }
 }
 
 impl Operation for Show {
@@ -192,13 +265,17 @@ impl Operation for Show {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupDetails> {
         let stored = context.group(&self.group).await?;
-        let members = stored.members().map(|(local, member)| GroupMember {
-            jid: format!("{local}@{}", self.group.domain()),
-            name: member.name.clone(),
-            missing: member.missing,
-        });
+        let records: Vec<_> = stored.members().collect();
+        let mut members = Vec::new();
+        for batch in records.chunks(CONTROL_PAGE_ENTRIES_MAX) {
+            let mut reads = Vec::new();
+            for (local, record) in batch {
+                reads.push(GroupMember::read(context, self.group.domain(), local, record));
+            }
+            members.extend(try_join_all(reads).await?);
+        }
         let entry = GroupEntry::new(context, &self.group, &stored.head);
-        Ok(GroupDetails { entry, members: members.collect(), pending: stored.pending().count() })
+        Ok(GroupDetails { entry, members, pending: stored.pending().count() })
     }
 
     fn format_output(&self, GroupDetails { entry, members, pending }: &GroupDetails) -> Vec<String> {
@@ -208,6 +285,9 @@ impl Operation for Show {
             format!("room: {}", entry.room.as_deref().unwrap_or("none")),
             format!("managed by: {}", entry.source()),
         ];
+        if entry.has_everybody {
+            lines.push("everybody: new accounts join it".to_owned());
+        }
         if entry.is_restricted {
             lines.push("restricted: its members reach only their own groups".to_owned());
         }
@@ -219,12 +299,13 @@ impl Operation for Show {
             (*pending > 0).then(|| format!("changes are pending for {}", plural(pending, "account"))),
         );
         lines.push(format!("members: {}", entry.size));
-        lines.extend(members.iter().map(|GroupMember { jid, name, missing }| {
+        lines.extend(members.iter().map(|GroupMember { jid, name, missing, is_disabled }| {
             let name = name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
+            let state = if *is_disabled { " (disabled)" } else { "" };
             match missing {
-                0 => format!("  {jid}{name}"),
+                0 => format!("  {jid}{name}{state}"),
                 _ => format!(
-                    "  {jid}{name}: the contact list is full, and lacks {}",
+                    "  {jid}{name}{state}: the contact list is full, and lacks {}",
                     plural(missing, "member")
                 ),
             }

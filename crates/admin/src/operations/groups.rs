@@ -9,15 +9,18 @@ use stentor_xmpp::BareJid;
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;
-use crate::inputs::{AccountJid, GroupJid};
+use crate::inputs::{AccountJid, DomainInput, GroupJid};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
 
 /// A group after a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupSize {
+    /// The group's id and domain.
+    #[serde(default)]
+    pub group: String,
     /// The number of its members.
     pub members: usize,
     /// False if the group is too large for its members to be added to each other's contact lists.
@@ -25,16 +28,17 @@ pub struct GroupSize {
 }
 
 impl GroupSize {
+    fn new(group: &GroupJid, members: usize) -> Self {
+        Self { group: group.to_string(), members, has_contacts: members <= CONTACTS_MAX }
+    }
+
     async fn apply_edit(context: &AdminContext, group: &GroupJid, edit: GroupEdit) -> OperationResult<Self> {
-        Ok(Self::new(context.change_group(group, false, edit).await?))
+        Ok(Self::new(group, context.change_group(group, false, edit).await?))
     }
 
-    fn new(members: usize) -> Self {
-        Self { members, has_contacts: members <= CONTACTS_MAX }
-    }
-
-    fn format_output(self) -> Vec<String> {
-        let count = format!("the group has {}", plural(self.members, "member"));
+    /// `subject` names the group in the first line.
+    fn format_output(&self, subject: &str) -> Vec<String> {
+        let count = format!("{subject} has {}", plural(self.members, "member"));
         let warning = format!(
             "with more than {CONTACTS_MAX} members, they are not added to each other's contact lists"
         );
@@ -42,16 +46,16 @@ impl GroupSize {
     }
 }
 
-fn target(group: &GroupJid, members: &[AccountJid]) -> OperationTarget {
+/// The text for the audit log.
+fn detail(group: &str, members: &[AccountJid]) -> String {
     let addresses: Vec<&str> = members.iter().map(|member| member.as_str()).collect();
-    let detail = if members.is_empty() {
-        group.to_string()
-    } else {
-        format!("{group}: {}", list_addresses(&addresses))
-    };
+    if members.is_empty() { group.to_owned() } else { format!("{group}: {}", list_addresses(&addresses)) }
+}
+
+fn target(group: &GroupJid, members: &[AccountJid]) -> OperationTarget {
     OperationTarget::domain(group.domain())
         .with_subjects(members.iter().map(|member| &member.0))
-        .detail(detail)
+        .detail(detail(group.as_str(), members))
 }
 
 /// These accounts as members. Refused if one does not exist.
@@ -65,8 +69,7 @@ async fn people(
     let people = context.resolve_members(group, &accounts).await?.into_iter().zip(members);
     let missing = |account| {
         ControlError::not_found(format!(
-            "there is no account {account}; nothing was changed. Create it with `stentor user create`, or \
-             correct the address"
+            "there is no account {account}; nothing was changed; `stentor user create` creates it"
         ))
     };
     people.map(|(person, account)| person.ok_or_else(|| missing(account))).collect()
@@ -83,23 +86,29 @@ pub(super) struct Create {
 impl Create {
     pub(super) async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupSize> {
         let Self { group, members, name, room } = self;
-        CreateGroup { group, members, name, room, restricted: false }.run(context, caller).await
+        CreateGroup { group: Some(group), members, name, room, ..CreateGroup::default() }
+            .run(context, caller)
+            .await
     }
 }
 
 /// Create a group, whose members are on each other's contact lists
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "Create")]
 pub struct CreateGroup {
-    /// The group's id and domain, such as sales@example.org
-    pub group: GroupJid,
+    /// The group's id and domain, such as sales@example.org [default: derived from the name]
+    #[arg(required_unless_present = "name")]
+    pub group: Option<GroupJid>,
     /// The initial members
     #[serde(default)]
     pub members: Vec<AccountJid>,
     /// The group's display name [default: the id]
     #[arg(long)]
     pub name: Option<String>,
+    /// The domain of a group whose id is derived [default: the first domain]
+    #[arg(long, conflicts_with = "group")]
+    pub host: Option<DomainInput>,
     /// Create a members-only room for the group
     #[arg(long)]
     #[serde(default)]
@@ -108,6 +117,10 @@ pub struct CreateGroup {
     #[arg(long)]
     #[serde(default)]
     pub restricted: bool,
+    /// Add all accounts of the domain, also those that are created later
+    #[arg(long)]
+    #[serde(default)]
+    pub everybody: bool,
 }
 
 impl Operation for CreateGroup {
@@ -116,24 +129,53 @@ impl Operation for CreateGroup {
     type Output = GroupSize;
 
     fn target(&self) -> OperationTarget {
-        target(&self.group, &self.members)
+        match &self.group {
+            Some(group) => target(group, &self.members),
+            None => OperationTarget::domain_or_default(self.host.as_deref().map(String::as_str))
+                .with_subjects(self.members.iter().map(|member| &member.0))
+                .detail(self.name.as_ref().map(|name| detail(&format!("{name:.80}"), &self.members))),
+        }
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
-        let name = self.name.unwrap_or_else(|| self.group.local().unwrap_or_default().to_owned());
+    fn validate(&self) -> OperationResult<()> {
+        match (&self.group, &self.host) {
+            (None, _) if self.name.is_none() => Err(ControlError::bad_request("give the group a name")),
+            (Some(group), Some(host)) if group.domain() != host.as_str() => {
+                Err(ControlError::bad_request(format!("{group} is not in the domain {host}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupSize> {
+        let id = self.group.as_ref().and_then(|group| group.local());
+        let name = self.name.unwrap_or_else(|| id.unwrap_or_default().to_owned());
         check_name(&name)?;
-        let members = people(context, &self.group, &self.members).await?;
+        let group = match self.group {
+            Some(group) => group,
+            None => {
+                let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
+                context.address_for_new_group(&host, &name).await?
+            }
+        };
+        let members = people(context, &group, &self.members).await?;
         if self.room {
-            context.check_room_available(&self.group).await?;
+            context.check_room_available(&group).await?;
         }
         let edit =
             GroupEdit::Put { name, has_room: self.room, members, is_new: true, imported: None, entry: None };
-        let flags = GroupFlags { is_restricted: self.restricted.then_some(true) };
-        Ok(GroupSize::new(context.change_group_with_flags(&self.group, false, edit, flags).await?))
+        let flags = GroupFlags {
+            is_restricted: self.restricted.then_some(true),
+            has_everybody: self.everybody.then_some(true),
+        };
+        Ok(GroupSize::new(&group, context.change_group_with_flags(&group, false, edit, flags).await?))
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
-        size.format_output()
+        match self.group {
+            Some(_) => size.format_output("the group"),
+            None => size.format_output(&format!("the group {}", size.group)),
+        }
     }
 }
 
@@ -180,7 +222,7 @@ impl Operation for Add {
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
-        size.format_output()
+        size.format_output("the group")
     }
 }
 
@@ -214,7 +256,7 @@ impl Operation for Remove {
                 .filter(|local| account.domain() == group.domain() && stored.member(local).is_some());
             let missing = || {
                 ControlError::not_found(format!(
-                    "{account} is not in {group}; nothing was changed. `stentor group show` lists the \
+                    "{account} is not in {group}; nothing was changed; `stentor group show` lists the \
                      members"
                 ))
             };
@@ -225,11 +267,11 @@ impl Operation for Remove {
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
-        size.format_output()
+        size.format_output("the group")
     }
 }
 
-/// Change a group: its name, its room, or whom its members reach
+/// Change a group: its name, its room, whom its members reach, or whether it contains everybody
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
@@ -254,6 +296,14 @@ pub struct Change {
     #[arg(long)]
     #[serde(default)]
     pub no_restricted: bool,
+    /// Add all accounts of the domain, also those that are created later
+    #[arg(long)]
+    #[serde(default)]
+    pub everybody: bool,
+    /// Stop adding new accounts. The members stay, and can be removed again
+    #[arg(long)]
+    #[serde(default)]
+    pub no_everybody: bool,
 }
 
 /// The new value that a pair of options gives to a flag.
@@ -263,7 +313,10 @@ fn switch(is_on: bool, is_off: bool) -> Option<bool> {
 
 impl Change {
     fn flags(&self) -> GroupFlags {
-        GroupFlags { is_restricted: switch(self.restricted, self.no_restricted) }
+        GroupFlags {
+            is_restricted: switch(self.restricted, self.no_restricted),
+            has_everybody: switch(self.everybody, self.no_everybody),
+        }
     }
 }
 
@@ -292,6 +345,11 @@ impl Operation for Change {
                 "the options to set and to lift the restriction cannot be combined; choose one",
             ));
         }
+        if self.everybody && self.no_everybody {
+            return Err(ControlError::bad_request(
+                "the options to add everybody and to stop that cannot be combined; choose one",
+            ));
+        }
         if !self.room && !self.no_room && self.name.is_none() && self.flags() == GroupFlags::default() {
             return Err(ControlError::bad_request(
                 "nothing to change: specify a new name, attach or detach the room, or choose another option",
@@ -311,7 +369,7 @@ impl Operation for Change {
         }
         let flags = self.flags();
         // A directory has no say in the restriction, so that can be changed for its groups too.
-        let is_only_restriction = self.name.is_none() && has_room.is_none();
+        let is_only_restriction = self.name.is_none() && has_room.is_none() && flags.has_everybody.is_none();
         let is_directory = is_only_restriction && context.group(&self.group).await?.head.is_directory;
         let edit = GroupEdit::Configure { name: self.name, has_room };
         context.change_group_with_flags(&self.group, is_directory, edit, flags).await?;
@@ -348,6 +406,7 @@ impl Operation for Delete {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let is_directory = self.force && context.group(&self.group).await?.head.is_directory;
         context.change_group(&self.group, is_directory, GroupEdit::Delete).await?;
+        context.set_joined_by_new_accounts(&self.group, false).await?;
         Done::OK
     }
 

@@ -21,6 +21,7 @@ pub mod dns;
 pub mod domains;
 pub mod files;
 pub mod group_list;
+mod group_names;
 pub mod groups;
 pub mod history;
 pub mod invitation_links;
@@ -123,6 +124,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<groups::Change>(),
     OperationEntry::new::<groups::Delete>(),
     OperationEntry::new::<group_list::List>(),
+    OperationEntry::new::<group_list::Search>(),
     OperationEntry::new::<group_list::Show>(),
     OperationEntry::new::<sessions::List>(),
     OperationEntry::new::<sessions::Kick>(),

@@ -1,59 +1,78 @@
 //! The list of groups, and one group with its members.
 
-use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry};
-use stentor_admin::operations::{groups, invitations};
+use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry, GroupMember};
+use stentor_admin::operations::{announce, groups, invitations};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{GROUPS, ROOMS, accounts};
+use crate::group_forms::{self, GroupTask, TASK_FIELD};
 use crate::humanize::{capital, number};
 use crate::limits::PAGE_ROWS;
 use crate::people::with_people;
-use crate::request::{ConsoleRequest, parse_optional, parse_required};
+use crate::request::{ConsoleRequest, parse_optional};
 use crate::view::{
-    ConsolePage, NoticeBox, PageLink, PropertyCard, SearchForm, StatusTone, TableCard, TableCell, address,
+    ButtonCard, ConsolePage, NoticeBox, PageLink, PropertyCard, SearchForm, StatusTone, TableCard, TableCell,
+    address,
 };
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let prefix = request.parameter("q");
+    let text = request.parameter("q");
     let domains = request.domains().await;
     let host = request.selected_domain(&domains);
     request.caller.require_role(&group_list::List::METADATA)?;
-    let input = group_list::List {
-        after: parse_optional("after", request.parameter("after"))?,
-        host: parse_optional("host", host)?,
-        prefix: parse_optional("prefix", prefix)?,
-        limit: Some(PAGE_ROWS as u16),
-    };
-    let ResultPage { entries, has_more, .. } = request.call(&input).await?;
-    let empty = match prefix {
-        "" => "There are no groups here.".to_owned(),
-        _ => format!("No id begins with “{prefix}”."),
-    };
-    let mut table = TableCard {
-        is_result: true,
-        ..TableCard::new("", &["Group", "Members", "Room", "Managed by"], empty)
+    let table = results(request, text, host).await?;
+    let mut page = ConsolePage::new(GROUPS, "Groups");
+    page.intro = "The members of a group are on each other's contact lists.".to_owned();
+    page.set_actions([request
+        .action("Create a group", &groups::CreateGroup::METADATA, &[("host", host)])
+        .map(PageLink::main)]);
+    page.add(SearchForm {
+        text: text.to_owned(),
+        domain: host.to_owned(),
+        domains: domains.clone(),
+        hint: "Search by name",
+    });
+    page.add(table);
+    Ok(page)
+}
+
+/// The groups that match the search text, or a page of all.
+async fn results(request: &ConsoleRequest, text: &str, host: &str) -> OperationResult<TableCard> {
+    let host = parse_optional("host", host)?;
+    let mut table =
+        TableCard { is_result: true, ..TableCard::new("", &["Group", "Members", "Room", "Managed by"], "") };
+    let entries = if text.is_empty() {
+        let after = parse_optional("after", request.parameter("after"))?;
+        let input = group_list::List { after, host, prefix: None, limit: Some(PAGE_ROWS as u16) };
+        let ResultPage { entries, has_more, .. } = request.call(&input).await?;
+        table.empty = "There are no groups here.".to_owned();
+        let last = if has_more { entries.last() } else { None };
+        table.pages = request.paging_links(last.map(|last| last.group.as_str()));
+        entries
+    } else {
+        let matches = request.call(&group_list::Search { text: text.to_owned(), host }).await?;
+        table.empty = format!("No group's name contains “{text}”.");
+        if matches.has_more {
+            table.remark = "More groups match. Type more of the name.".to_owned();
+        }
+        matches.entries
     };
     for entry in &entries {
         let group =
             TableCell::link(&entry.name, address(GROUPS, &[("show", &entry.group)])).with_note(&entry.group);
-        let size = TableCell::text(number(entry.size as u64));
-        table.add(vec![group, size, room(entry), TableCell::text(capital(entry.source()))], []);
+        table.add(vec![group, size(entry), room(entry), TableCell::text(capital(entry.source()))], []);
     }
-    let last = if has_more { entries.last() } else { None };
-    table.pages = request.paging_links(last.map(|last| last.group.as_str()));
-    let mut page = ConsolePage::new(GROUPS, "Groups");
-    page.intro = "The members of a group are on each other's contact lists.".to_owned();
-    page.set_actions([request
-        .action("Create a group", &groups::CreateGroup::METADATA, &[("_domain", host)])
-        .map(PageLink::main)]);
-    page.add(SearchForm {
-        text: prefix.to_owned(),
-        domain: host.to_owned(),
-        domains: domains.clone(),
-        hint: "Id begins with…",
-    });
-    page.add(table);
-    Ok(page)
+    Ok(table)
+}
+
+fn size(entry: &GroupEntry) -> TableCell {
+    let note = match (entry.has_everybody, entry.is_restricted) {
+        (true, true) => "everybody, restricted",
+        (true, false) => "everybody",
+        (false, true) => "restricted",
+        (false, false) => "",
+    };
+    TableCell::text(number(entry.size as u64)).with_note(note)
 }
 
 fn room(entry: &GroupEntry) -> TableCell {
@@ -65,30 +84,14 @@ fn room(entry: &GroupEntry) -> TableCell {
 
 pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> OperationResult<ConsolePage> {
     request.caller.require_role(&group_list::Show::METADATA)?;
-    let input = group_list::Show { group: parse_required("group", group)? };
+    let input = group_list::Show { group: group.parse().map_err(|_| group_forms::no_such_group(group))? };
     let GroupDetails { entry, members, pending } = request.call(&input).await?;
-    let group = entry.group.as_str();
-    let host = group.rsplit('@').next().unwrap_or_default();
+    let host = input.group.domain();
     let list = address(GROUPS, &[("domain", host)]);
-    let action = |label, metadata, values: &[(&str, &str)]| {
-        if entry.is_directory {
-            return None;
-        }
-        request.action(label, metadata, &[&[("group", group)], values].concat())
-    };
     let mut page = ConsolePage::new(GROUPS, &entry.name);
     page.back = Some(PageLink::new("Groups", &list));
-    page.intro = group.to_owned();
-    page.set_actions([
-        action("Add members", &groups::Add::METADATA, &[]).map(PageLink::main),
-        if entry.is_directory || !request.may_call(&groups::Add::METADATA) {
-            None
-        } else {
-            request.action("Invite", &invitations::Invite::METADATA, &[("host", host), ("groups", group)])
-        },
-        action("Change", &groups::Change::METADATA, &[]),
-        action("Delete", &groups::Delete::METADATA, &[("_next", &list)]),
-    ]);
+    page.intro.clone_from(&entry.group);
+    page.actions = main_actions(request, &entry, host);
     if !entry.has_contacts {
         page.add(NoticeBox::new(
             StatusTone::Warn,
@@ -101,17 +104,60 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
             "The last change is still being applied to the accounts.",
         ));
     }
+    let restriction = if entry.is_restricted { "Yes: the members reach only their own groups" } else { "No" };
+    let everybody = if entry.has_everybody { "Everybody, also new accounts" } else { "" };
     let properties = [
-        ("Members", TableCell::text(number(entry.size as u64))),
+        ("Members", TableCell::text(number(entry.size as u64)).with_note(everybody)),
         ("Room", room(&entry)),
+        ("Restricted", TableCell::text(restriction)),
         ("Managed by", TableCell::text(capital(entry.source()))),
     ];
     page.add(PropertyCard {
         title: String::new(),
         facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
     });
+    page.add(ButtonCard { title: "Change the group", actions: changes(request, &entry, &list) });
+    page.add(with_people(request, member_table(request, &entry, &members)).await?);
+    Ok(page)
+}
 
-    let mut table = TableCard::new("Members", &["Account", "Display name"], "The group has no members.");
+/// True if administrators choose the members, and not a directory or the rule that everybody is one.
+fn has_chosen_members(entry: &GroupEntry) -> bool {
+    !entry.is_directory && !entry.has_everybody
+}
+
+fn main_actions(request: &ConsoleRequest, entry: &GroupEntry, host: &str) -> Vec<PageLink> {
+    let group = [("group", entry.group.as_str())];
+    let mut actions = Vec::new();
+    if has_chosen_members(entry) && request.may_call(&groups::Add::METADATA) {
+        actions.extend(request.action("Add members", &groups::Add::METADATA, &group).map(PageLink::main));
+        let values = [("host", host), ("groups", entry.group.as_str())];
+        actions.extend(request.action("Invite", &invitations::Invite::METADATA, &values));
+    }
+    actions.extend(request.action("Announce", &announce::Announce::METADATA, &group));
+    actions
+}
+
+/// The buttons for the changes that make sense now. `list` is the page to show after a deletion.
+fn changes(request: &ConsoleRequest, entry: &GroupEntry, list: &str) -> Vec<PageLink> {
+    let group = entry.group.as_str();
+    let button = |task: &GroupTask| {
+        request.action(task.title, &groups::Change::METADATA, &[("group", group), (TASK_FIELD, task.id)])
+    };
+    let restriction = if entry.is_restricted { group_forms::LIFT_RESTRICTION } else { group_forms::RESTRICT };
+    if entry.is_directory {
+        return button(&restriction).into_iter().collect();
+    }
+    let room = if entry.room.is_some() { group_forms::DETACH_ROOM } else { group_forms::ADD_ROOM };
+    let everybody = if entry.has_everybody { group_forms::STOP_ADDING } else { group_forms::ADD_EVERYBODY };
+    let tasks = [group_forms::RENAME, room, restriction, everybody];
+    let deletion = request.action("Delete", &groups::Delete::METADATA, &[("group", group), ("_next", list)]);
+    tasks.iter().filter_map(button).chain(deletion).collect()
+}
+
+fn member_table(request: &ConsoleRequest, entry: &GroupEntry, members: &[GroupMember]) -> TableCard {
+    let mut table =
+        TableCard::new("Members", &["Account", "State", "Display name"], "The group has no members.");
     let after = request.parameter("after");
     let first = members.iter().position(|member| member.jid == after).map_or(0, |at| at + 1);
     let shown: Vec<_> = members.iter().skip(first).take(PAGE_ROWS).collect();
@@ -123,12 +169,21 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
                 member.missing
             ));
         }
-        let remove = action("Remove", &groups::Remove::METADATA, &[("members", &member.jid)]);
-        table.add(vec![account, TableCell::text(member.name.clone().unwrap_or_default())], [remove]);
+        let state = if member.is_disabled {
+            TableCell::badge("Disabled", StatusTone::Bad)
+        } else {
+            TableCell::badge("Enabled", StatusTone::Plain)
+        };
+        let values = [("group", entry.group.as_str()), ("members", member.jid.as_str())];
+        let remove = if has_chosen_members(entry) {
+            request.action("Remove", &groups::Remove::METADATA, &values)
+        } else {
+            None
+        };
+        table.add(vec![account, state, TableCell::text(member.name.clone().unwrap_or_default())], [remove]);
     }
     let has_more = first + shown.len() < members.len();
     let last = if has_more { shown.last() } else { None };
     table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
-    page.add(with_people(request, table).await?);
-    Ok(page)
+    table
 }

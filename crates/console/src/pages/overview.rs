@@ -197,6 +197,7 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
                 AlertSubject::Component => COMPONENTS,
                 AlertSubject::Webhook => WEBHOOKS,
                 AlertSubject::Directory => LDAP,
+                AlertSubject::Group => super::GROUPS,
                 AlertSubject::Report => REPORTS,
                 AlertSubject::Settings => SETTINGS,
                 AlertSubject::Script => super::SCRIPTS,

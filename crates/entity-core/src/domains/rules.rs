@@ -1,6 +1,6 @@
 //! Rules that operators set while the server runs, and that entities need at once: defaults for new rooms, welcome
-//! messages, banned addresses, blocked servers and block lists. The catalog stores them, so every member has them in
-//! its table of domains.
+//! messages, groups of everybody, banned addresses, blocked servers and block lists. The catalog stores them, so every
+//! member has them in its table of domains.
 
 use crate::{Hosts, stored};
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,9 @@ pub struct HostRules {
     /// The message that each new account gets. Only a host has one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub welcome: String,
+    /// The ids of the groups that each new account joins. Only a host has them, from format level 5.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub groups_of_everybody: BTreeSet<String>,
     /// The bare addresses whose stanzas are refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
@@ -71,6 +74,7 @@ impl HostRules {
     pub fn is_empty(&self) -> bool {
         self.room_defaults.is_empty()
             && self.welcome.is_empty()
+            && self.groups_of_everybody.is_empty()
             && self.banned.is_empty()
             && self.blocked.is_empty()
             && self.lists.is_empty()

@@ -70,6 +70,8 @@ impl GroupEdit {
 pub struct GroupFlags {
     /// See [`super::GroupRecord::is_restricted`].
     pub is_restricted: Option<bool>,
+    /// See [`super::GroupRecord::has_everybody`].
+    pub has_everybody: Option<bool>,
 }
 
 /// An account that becomes a member.
@@ -97,6 +99,8 @@ pub enum GroupChangeOutcome {
     OtherSource,
     /// The group would have more than [`super::MEMBERS_MAX`] members.
     TooLarge,
+    /// Nobody can be removed from a group of everybody. From format level 5.
+    HasEverybody,
 }
 
 impl GroupChange {

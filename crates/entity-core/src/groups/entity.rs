@@ -3,12 +3,14 @@
 //! Its log has one entry, whose id is the version of the last change. The entry also makes a start or a takeover load
 //! the entity, unless the record [`IDLE_RECORD`] says that all changes are confirmed.
 
-use super::change::{GroupChange, GroupChangeOutcome, GroupEdit};
+use super::change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
 use super::delivery::{RETRY_TIMEOUT, UpdateContext};
 use super::group::LoadedGroup;
 use super::records::{PENDING_GROUPS, StoredGroup};
 use crate::protocol::InternalElement;
-use crate::protocol::groups::{GroupMemberRemoval, GroupRoomLoss, GroupRoomUpdateAck, GroupUpdateAck};
+use crate::protocol::groups::{
+    GroupAccountCreation, GroupMemberRemoval, GroupRoomLoss, GroupRoomUpdateAck, GroupUpdateAck,
+};
 use crate::protocol::operators::EraseEntity;
 use crate::state::PendingQueries;
 use crate::stored::ROWS_MAX;
@@ -31,6 +33,8 @@ const QUEUED_MAX: usize = 4_096;
 #[derive(Debug)]
 enum GroupTask {
     Change(RequestId, GroupChange),
+    /// The account that sent this forward is new. It was created at this time.
+    Created(ForwardId, u64),
     /// The account that sent this forward was removed. It was created at this time.
     Removed(ForwardId, u64),
     /// The room that sent this forward has lost the member with this localpart, or has ended.
@@ -108,6 +112,14 @@ impl GroupService {
                 });
                 effects.reply(request_id, CommandReply::Response(outcome.to_iq()));
             }
+            GroupTask::Created(name, created) => {
+                let local = name.sender.jid().local().unwrap_or_default().to_owned();
+                let account = NewGroupMember { local, created, name: None };
+                self.modify_group(id, effects, |group, next, effects| {
+                    group.add_new_account(account, next, effects)
+                });
+                self.confirm(name, effects);
+            }
             GroupTask::Removed(name, created) => {
                 let local = name.sender.jid().local().unwrap_or_default();
                 self.modify_group(id, effects, |group, next, effects| {
@@ -155,10 +167,14 @@ impl GroupService {
         }
     }
 
-    /// Handles a forward from a removed account or a room. Duplicates are harmless, so no sender is remembered.
+    /// Handles a forward from a new or removed account, or from a room. Duplicates are harmless, so no sender is remembered.
     fn handle_forward(&mut self, stanza: ForwardedStanza, effects: &mut Effects) {
         if let Some(GroupMemberRemoval { id, created }) = GroupMemberRemoval::from_stanza(&stanza.stanza) {
             self.start_task(id, GroupTask::Removed(stanza.name, created), effects);
+        } else if let Some(GroupAccountCreation { id, created }) =
+            GroupAccountCreation::from_stanza(&stanza.stanza)
+        {
+            self.start_task(id, GroupTask::Created(stanza.name, created), effects);
         } else if let Some(GroupRoomLoss { id, local }) = GroupRoomLoss::from_stanza(&stanza.stanza) {
             self.start_task(id, GroupTask::RoomLoss(stanza.name, local), effects);
         } else {

@@ -32,6 +32,32 @@ impl LoadedGroup {
         Self { id, pending: PendingUpdates::from_stored(&stored), stored }
     }
 
+    /// Adds a new account if this is a group of everybody. Returns true if that has changed the group, which then has the
+    /// version `next`.
+    pub(super) fn add_new_account(
+        &mut self,
+        account: NewGroupMember,
+        next: u64,
+        effects: &mut Effects,
+    ) -> bool {
+        let head = &self.stored.head;
+        let is_known =
+            self.stored.member(&account.local).is_some_and(|member| member.created >= account.created);
+        if !head.exists || !head.has_everybody || is_known {
+            return false;
+        }
+        if head.size >= MEMBERS_MAX {
+            effects.limit_reached(format!(
+                "The group {} has {MEMBERS_MAX} members, which is the limit, so the new account {} is not in it.",
+                self.id, account.local
+            ));
+            return false;
+        }
+        let mut draft = self.draft(next);
+        draft.add_member(account, false);
+        draft.finish(effects)
+    }
+
     /// Begins a change with this version.
     pub(super) fn draft(&mut self, version: u64) -> GroupDraft<'_> {
         let before = self.stored.head.clone();
@@ -51,6 +77,7 @@ impl LoadedGroup {
             }
             GroupEdit::Put { members, .. } => localparts(members).len(),
             _ if !head.exists => return Some(GroupChangeOutcome::NotFound),
+            GroupEdit::Remove(_) if head.has_everybody => return Some(GroupChangeOutcome::HasEverybody),
             GroupEdit::Add(users) => {
                 head.size
                     + localparts(users).iter().filter(|local| self.stored.member(local).is_none()).count()
@@ -108,6 +135,7 @@ impl GroupDraft<'_> {
                     head.created = Some(self.version);
                     head.room_since = 0;
                     head.is_restricted = false;
+                    head.has_everybody = false;
                 }
                 if !head.exists || is_imported {
                     head.v = 1;
@@ -153,6 +181,7 @@ impl GroupDraft<'_> {
                 self.apply(GroupChange { edit: *edit, ..change });
                 let head = self.head();
                 head.is_restricted = flags.is_restricted.unwrap_or(head.is_restricted);
+                head.has_everybody = flags.has_everybody.unwrap_or(head.has_everybody);
             }
         }
     }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 as_json! { "urn:stentor:groups:1";
     GroupChange = "change" -> GroupChangeOutcome, GroupChangeOutcome = "verdict", GroupUpdate = "update", GroupUpdateAck = "updated",
     GroupRoomUpdate = "room-update", GroupRoomUpdateAck = "room-updated", GroupMemberRemoval = "removed", GroupRoomLoss = "room-loss",
+    GroupAccountCreation = "created",
 }
 
 /// Notifies an account of everything that a group gives it.
@@ -93,6 +94,15 @@ pub struct GroupRoomLoss {
     pub id: String,
     /// The localpart of somebody who has no affiliation any more. `None` if the room has ended.
     pub local: Option<String>,
+}
+
+/// An account was created, and belongs into this group of everybody. It is a reliable message.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct GroupAccountCreation {
+    /// The group's id.
+    pub id: String,
+    /// When the account was created.
+    pub created: u64,
 }
 
 /// A member's account was removed. It is a reliable message.

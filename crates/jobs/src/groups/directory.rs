@@ -45,7 +45,7 @@ impl JobContext {
         let mut after = None;
         loop {
             let page = self
-                .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |head| head.is_directory)
+                .group_heads(domain, after.as_deref(), CONTROL_PAGE_ENTRIES_MAX, |_, head| head.is_directory)
                 .await?;
             after = page.get(CONTROL_PAGE_ENTRIES_MAX - 1).map(|(id, _)| id.clone());
             groups.extend(page);

@@ -7,7 +7,8 @@ use stentor_xmpp::BareJid;
 use crate::{ControlError, ControlResult, JobContext};
 
 impl JobContext {
-    /// Changes a group like [`Self::change_group`], and sets these flags with the same write.
+    /// Changes a group like [`Self::change_group`], and sets these flags with the same write. A group of everybody
+    /// then gets all accounts. If that is interrupted, the same flag completes it.
     pub async fn change_group_with_flags(
         &self,
         group: &BareJid,
@@ -20,7 +21,17 @@ impl JobContext {
         }
         let level = self.administration.level();
         level.require(FormatLevel::NEWEST, "this setting of a group").map_err(ControlError::refused)?;
-        self.change_group(group, is_directory, GroupEdit::WithFlags(flags, Box::new(edit))).await
+        if flags.has_everybody == Some(true) {
+            // Too many accounts are refused before anything is changed.
+            self.everybody(group).await?;
+        }
+        let size =
+            self.change_group(group, is_directory, GroupEdit::WithFlags(flags, Box::new(edit))).await?;
+        match flags.has_everybody {
+            Some(true) => self.add_everybody(group).await,
+            Some(false) => self.set_joined_by_new_accounts(group, false).await.map(|()| size),
+            None => Ok(size),
+        }
     }
 
     /// True if the account is in a restricted group.

@@ -2,9 +2,13 @@
 //! each change. Reads go straight to the store.
 
 mod directory;
+mod everybody;
 mod flags;
+mod health;
+mod names;
 mod store;
 mod transfer;
 
 pub use directory::{DirectoryGroup, group_id};
+pub(crate) use health::HEALTH;
 pub use store::{check_name, source_conflict_error};

@@ -8,7 +8,9 @@ use stentor_entity_core::groups::{
 };
 use stentor_xmpp::BareJid;
 
-use crate::limits::{GROUP_ACCOUNT_READ_BATCH_SIZE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX};
+use crate::limits::{
+    CONTROL_PAGE_ENTRIES_MAX, GROUP_ACCOUNT_READ_BATCH_SIZE, GROUP_CHANGE_BYTES_MAX, GROUP_NAME_BYTES_MAX,
+};
 use crate::{ControlError, ControlResult, JobContext};
 
 /// The error for a group that does not exist.
@@ -27,7 +29,7 @@ pub fn check_name(name: &str) -> ControlResult<()> {
     Ok(())
 }
 
-fn too_large(group: &BareJid) -> ControlError {
+pub(super) fn too_large(group: &BareJid) -> ControlError {
     ControlError::refused(format!(
         "{group} would have more than {MEMBERS_MAX} members, which is the limit; split the group"
     ))
@@ -61,7 +63,7 @@ impl JobContext {
         after: Option<&str>,
         limit: usize,
     ) -> ControlResult<Vec<(String, GroupRecord)>> {
-        self.group_heads(host, after, limit, |group_record| group_record.exists).await
+        self.group_heads(host, after, limit, |_, group_record| group_record.exists).await
     }
 
     /// At most `limit` group records of a host that pass `is_wanted`, with ids greater than `after`. The records of
@@ -71,22 +73,25 @@ impl JobContext {
         host: &str,
         after: Option<&str>,
         limit: usize,
-        is_wanted: fn(&GroupRecord) -> bool,
+        is_wanted: impl Fn(&str, &GroupRecord) -> bool,
     ) -> ControlResult<Vec<(String, GroupRecord)>> {
         self.require_served(host)?;
         let key = groups::key(&BareJid::parse(host).map_err(ControlError::bad_request)?);
         let mut found = Vec::new();
         let mut after = after.map(Box::from);
         while found.len() < limit {
-            let wanted = limit - found.len();
-            let query =
-                StoreQuery::Records { collection: GROUP_RECORDS, after: after.take(), limit: wanted as u32 };
+            let page_size = CONTROL_PAGE_ENTRIES_MAX;
+            let query = StoreQuery::Records {
+                collection: GROUP_RECORDS,
+                after: after.take(),
+                limit: page_size as u32,
+            };
             let Some(QueryResult::Records(records)) = self.read(key.clone(), vec![query]).await?.pop() else {
                 break;
             };
             for record in &records {
                 match GroupRecord::parse(&record.value) {
-                    Some(group_record) if is_wanted(&group_record) => {
+                    Some(group_record) if is_wanted(&record.key, &group_record) => {
                         found.push((record.key.to_string(), group_record))
                     }
                     Some(_) => {}
@@ -100,9 +105,10 @@ impl JobContext {
                     }
                 }
             }
-            let Some(last) = records.get(wanted - 1) else { break };
+            let Some(last) = records.get(page_size - 1) else { break };
             after = Some(last.key.clone());
         }
+        found.truncate(limit);
         Ok(found)
     }
 
@@ -193,6 +199,10 @@ impl JobContext {
             ))),
             GroupChangeOutcome::OtherSource => Err(source_conflict_error(group, is_directory)),
             GroupChangeOutcome::TooLarge => Err(too_large(group)),
+            GroupChangeOutcome::HasEverybody => Err(ControlError::conflict(format!(
+                "the group {group} contains everybody, so nobody can be removed; `stentor group change \
+                 --no-everybody` ends that"
+            ))),
         }
     }
 }

@@ -70,7 +70,10 @@ impl JobContext {
         let members = members.collect();
         let is_new = !head.exists;
         let edit = GroupEdit::Put { name, has_room, members, is_new, imported: group_import, entry: None };
-        let flags = GroupFlags { is_restricted: group.is_restricted.then_some(true) };
+        let flags = GroupFlags {
+            is_restricted: group.is_restricted.then_some(true),
+            has_everybody: group.has_everybody.then_some(true),
+        };
         self.change_group_with_flags(address, group.is_directory, edit, flags).await?;
         Ok(ImportProgress::Finished)
     }
@@ -85,7 +88,15 @@ impl JobContext {
         let has_room = stored.head.has_room;
         let is_directory = stored.head.is_directory;
         let is_restricted = stored.head.is_restricted;
-        let group = TransferGroup { name, has_room, is_directory, is_restricted, members: members.collect() };
+        let has_everybody = stored.head.has_everybody;
+        let group = TransferGroup {
+            name,
+            has_room,
+            is_directory,
+            is_restricted,
+            has_everybody,
+            members: members.collect(),
+        };
         Ok(ExportPage { pieces: vec![(0, TransferRecord::Group(group))], ..ExportPage::default() })
     }
 }

@@ -74,7 +74,8 @@ fn connected_clients_follow_the_commands() {
     bert.send(&format!("<presence to='{ROOM}/B'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
     bert.read_until("code='110'");
     let listed = json!({
-        "group": SALES, "name": "Sales&Co", "size": 2, "has_contacts": true, "room": ROOM, "is_directory": false
+        "group": SALES, "name": "Sales&Co", "size": 2, "has_contacts": true, "room": ROOM, "is_directory": false,
+        "is_restricted": false, "has_everybody": false
     });
     assert_eq!(run_json(&server, "group list"), json!([listed]));
     assert_eq!(run_json(&server, "group list example.net"), json!([]));

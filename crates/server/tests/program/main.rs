@@ -22,6 +22,7 @@ mod domains;
 mod file_encodings;
 mod forms;
 mod fuzz;
+mod group_pages;
 mod groups;
 mod import;
 mod inactive;

@@ -78,7 +78,10 @@ impl Driver {
         let name = "Restricted".to_owned();
         let put =
             GroupEdit::Put { name, has_room: false, members, is_new: false, imported: None, entry: None };
-        let edit = GroupEdit::WithFlags(GroupFlags { is_restricted: Some(true) }, Box::new(put));
+        let edit = GroupEdit::WithFlags(
+            GroupFlags { is_restricted: Some(true), ..GroupFlags::default() },
+            Box::new(put),
+        );
         let change =
             GroupChange { id: format!("only-{}", person.name()), is_directory: false, created: None, edit };
         self.command(groups::key(&bare(person.jid())), change.command());

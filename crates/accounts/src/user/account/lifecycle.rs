@@ -111,6 +111,8 @@ impl User {
         if self.imported.is_none() {
             self.emit(now, AccountFact::Created, effects);
             crate::user::admin_tasks::welcome(self, now, effects);
+        } else {
+            self.emit(now, AccountFact::Imported, effects);
         }
         CommandReply::Done
     }

@@ -1,5 +1,6 @@
 //! Groups: their members are on each other's rosters, and in their room.
 
+mod everybody;
 mod identities;
 mod restricted;
 

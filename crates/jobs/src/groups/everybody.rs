@@ -1,0 +1,69 @@
+//! Fills a group of everybody. The host's rules name the group, so each new account asks to join it, by a message that is
+//! stored with the account. Only then are the existing accounts listed, so none is missed.
+
+use stentor_entity_core::HostRules;
+use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX};
+use stentor_xmpp::{BareJid, is_guest};
+
+use super::store::too_large;
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, GROUP_ADDITION_BATCH_SIZE};
+use crate::{ControlError, ControlResult, JobContext};
+
+impl JobContext {
+    /// All accounts of a group's host, without guests. Refused if a group cannot have that many members.
+    pub(super) async fn everybody(&self, group: &BareJid) -> ControlResult<Vec<BareJid>> {
+        let mut accounts = Vec::new();
+        let mut after = None;
+        loop {
+            let page =
+                self.administration.accounts(Some(group.domain()), after, CONTROL_PAGE_ENTRIES_MAX).await;
+            let page = page.map_err(ControlError::internal)?;
+            let addresses: Vec<BareJid> =
+                page.iter().filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
+            after = addresses.last().cloned();
+            accounts.extend(
+                addresses.into_iter().filter(|account| account.local().is_some() && !is_guest(account)),
+            );
+            if accounts.len() > MEMBERS_MAX {
+                return Err(too_large(group));
+            }
+            if page.len() < CONTROL_PAGE_ENTRIES_MAX || after.is_none() {
+                return Ok(accounts);
+            }
+        }
+    }
+
+    /// Adds all present and future accounts to a group that has the flag. Returns its number of members.
+    pub(super) async fn add_everybody(&self, group: &BareJid) -> ControlResult<usize> {
+        self.set_joined_by_new_accounts(group, true).await?;
+        let stored = self.group(group).await?;
+        let accounts = self.everybody(group).await?;
+        let is_missing =
+            |account: &&BareJid| account.local().is_some_and(|local| stored.member(local).is_none());
+        let missing: Vec<&BareJid> = accounts.iter().filter(is_missing).collect();
+        let mut size = stored.head.size;
+        for batch in missing.chunks(GROUP_ADDITION_BATCH_SIZE) {
+            let members = self.resolve_members(group, batch).await?.into_iter().flatten().collect();
+            size = self.change_group(group, false, GroupEdit::Add(members)).await?;
+        }
+        Ok(size)
+    }
+
+    /// Sets whether new accounts ask to join a group.
+    pub async fn set_joined_by_new_accounts(&self, group: &BareJid, is_joined: bool) -> ControlResult<()> {
+        let id = group.local().unwrap_or_default();
+        let is_named = |rules: &HostRules| rules.groups_of_everybody.contains(id);
+        if !is_joined && !self.hosts().domains.rules(group.domain()).is_some_and(is_named) {
+            return Ok(());
+        }
+        let change = |rules: &mut HostRules| {
+            if is_joined {
+                rules.groups_of_everybody.insert(id.to_owned());
+            } else {
+                rules.groups_of_everybody.remove(id);
+            }
+            Ok(())
+        };
+        self.catalog_sync.change_rules(group.domain(), change).await.map(drop)
+    }
+}
