@@ -8,6 +8,7 @@ use crate::user::{
     HandlerResponse, HandlerResult, IqRequest, and_then, query_then, respond_with, with_subscriptions,
 };
 use stentor_engine::LogId;
+use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats, ListChatsResponse};
 use stentor_entity_core::stanza::xep_0059_paging::{self, RsmRequest};
@@ -41,7 +42,7 @@ impl ChatQuery {
         is_newest_first: bool,
         filter: impl Fn(&ChatRecord) -> bool + Send + 'static,
     ) -> Result<Self, StanzaCondition> {
-        let known = |id: &str| view.ids().decode(id).map(|id| id.0).ok_or(StanzaCondition::ItemNotFound);
+        let known = |id: &str| view.decode_cursor(id).map(|id| id.0).ok_or(StanzaCondition::ItemNotFound);
         let rsm_request = RsmRequest::parse(payload.child("set", ns::RESULT_SETS), CHATS_MAX, known)?;
         let (low, high) = if is_newest_first {
             (rsm_request.before, rsm_request.after)
@@ -90,12 +91,16 @@ fn select_chats(
     chat_query: ChatQuery,
     page_callback: PageCallback,
 ) -> HandlerResult {
-    let limit = chat_query.max.max(16) + 1;
+    let limit = chat_query.max.max(16) + 2;
     query_then(
         vec![ChatRecord::query_between(remaining, chat_query.is_backward, limit as u32)],
         move |view: &mut ConversationView<'_>, _, rows| {
-            let batch = ChatRecord::from_rows(rows.first());
-            let batch_end = if batch.len() == limit { batch.last().map(|chat| chat.last) } else { None };
+            let mut batch = ChatRecord::from_rows(rows.first());
+            let mut batch_end = None;
+            if batch.len() == limit {
+                batch.truncate(untied_length(&batch, limit - 1));
+                batch_end = batch.last().map(|chat| chat.last);
+            }
             selected.extend(batch.into_iter().filter(&chat_query.filter));
             let edge = if selected.len() <= chat_query.max { batch_end } else { None };
             match edge {
@@ -104,6 +109,8 @@ fn select_chats(
                 }
                 Some(edge) => select_chats((edge, remaining.1), selected, chat_query, page_callback),
                 None => {
+                    let chat_query =
+                        ChatQuery { max: untied_length(&selected, chat_query.max), ..chat_query };
                     let rooms =
                         selected.iter().take(chat_query.max).filter_map(|chat| room_for_chat(&chat.with));
                     let rooms: Vec<Box<str>> = rooms.map(Into::into).collect();
@@ -114,6 +121,16 @@ fn select_chats(
             }
         },
     )
+}
+
+/// The length of a page of at most `max` of these chats that does not end between equal positions, since the next page
+/// begins after its last position. Rooms that get a message in the same millisecond can have the same one.
+fn untied_length(chats: &[ChatRecord], max: usize) -> usize {
+    let Some(next) = chats.get(max) else { return max };
+    match chats.iter().take(max).position(|chat| chat.last == next.last) {
+        None | Some(0) => max,
+        Some(length) => length,
+    }
 }
 
 /// Reads the messages. If one has left the archive, its chat is counted anew, and the page is read again.
@@ -156,6 +173,11 @@ fn load_messages(
 }
 
 impl ConversationView<'_> {
+    /// The position that the edge of an earlier page names. An account that has only rooms has no key for its ids yet.
+    fn decode_cursor(&self, cursor: &str) -> Option<LogId> {
+        self.ids().decode(cursor).or_else(|| ArchiveIdCipher::default().for_reader().decode(cursor))
+    }
+
     /// The id that the archive has for the message that a chat shows.
     pub(super) fn archive_id(&self, (chat, entry): &(ChatRecord, LogEntry)) -> String {
         entry
@@ -202,7 +224,7 @@ pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListCha
             .with_text("`after` must be the `next` value of an earlier page")
     };
     let before =
-        list.after.as_ref().map_or(Ok(LogId::END), |id| view.ids().decode(id).ok_or_else(unknown))?;
+        list.after.as_ref().map_or(Ok(LogId::END), |id| view.decode_cursor(id).ok_or_else(unknown))?;
     let is_only_unread = list.is_only_unread;
     let chat_query = ChatQuery {
         range: (0, before.0),

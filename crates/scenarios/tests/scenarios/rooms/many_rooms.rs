@@ -6,6 +6,7 @@ use super::{A, C};
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{AccountRooms, ListAccountRooms};
+use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::declarations::SubscriptionState;
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_scenarios::{Scenario, key};
@@ -175,4 +176,25 @@ fn removed_seller_leaves_all_rooms() {
         let (affiliation, _, subscription) = describe(&mut scenario, &order(number), CAROL);
         assert_eq!((affiliation, subscription), (RoomAffiliation::None, SubscriptionState::None));
     }
+}
+
+/// All messages have the same time, so some of the rooms have equal positions in the list.
+#[test]
+fn pages_of_chats_have_each_room_once() {
+    let mut scenario = shop(MANY);
+    writes_everywhere(&mut scenario, MANY);
+    let (mut listed, mut after) = (Vec::new(), None);
+    loop {
+        let request = ListChats { after, limit: Some(7), is_only_unread: false };
+        let reply = scenario.command(CAROL, EntityCommand::Request(request.to_iq()));
+        let CommandReply::Response(response) = reply else { panic!("{reply:?}") };
+        let page = ListChatsResponse::from_stanza(&response).unwrap();
+        listed.extend(page.chats.into_iter().map(|chat| chat.with));
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    listed.sort();
+    assert_eq!(listed, (0..MANY).map(order).collect::<Vec<_>>());
 }
