@@ -19,6 +19,8 @@ pub struct AdminConfig {
     pub console: bool,
     /// True if an account needs two-factor authentication (2FA) to use its role.
     pub second_factor_required: bool,
+    /// The days for which a deletion in the console or on the account page can be undone. Zero erases at once.
+    pub undo_delete_days: u64,
     /// The URL that browsers use, if a proxy or a load balancer is in front of the port.
     pub public_url: Option<String>,
     /// The reverse proxies whose `X-Forwarded-For` header is trusted. An empty list means the proxies of `[web]`.
@@ -34,6 +36,7 @@ impl Default for AdminConfig {
             api: true,
             console: true,
             second_factor_required: false,
+            undo_delete_days: 0,
             public_url: None,
             proxies: Vec::new(),
             requests_per_second_max: 200,
@@ -55,6 +58,13 @@ impl ConfigSection for AdminConfig {
         live(
             "second_factor_required",
             &FieldBinding(|config: &mut Self| &mut config.second_factor_required, BoolRule),
+        ),
+        live(
+            "undo_delete_days",
+            &FieldBinding(
+                |config: &mut Self| &mut config.undo_delete_days,
+                IntegerRule { min: 0, max: 3_650, unit: "days" },
+            ),
         ),
         restart(
             "public_url",

@@ -95,6 +95,7 @@ impl JobContext {
             self.send_webhooks(),
             self.run_block_list_fetcher(),
             self.recheck_logins(),
+            self.empty_trash(),
             self.expire_messages(),
             self.clean_uploads(upload_admin),
         );

@@ -9,7 +9,7 @@
 //!
 //! # Folders
 //!
-//! `retention.rs` removes expired messages, and `uploads.rs` expired files.
+//! `retention.rs` removes expired messages, `uploads.rs` expired files, and `trash.rs` deleted accounts.
 //!
 //! | folder | subject |
 //! |---|---|
@@ -36,6 +36,7 @@ pub mod push;
 pub mod registry;
 pub mod requests;
 mod retention;
+pub mod trash;
 mod uploads;
 pub mod walk;
 pub mod webhooks;

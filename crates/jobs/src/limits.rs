@@ -25,6 +25,12 @@ pub(crate) const GROUP_HEALTH_DOMAINS_MAX: usize = 100;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 
+/// The time between two searches for deleted accounts whose time is over. A search without a result is one query.
+pub(crate) const TRASH_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Deleted accounts that are erased at a time. Each may have a long archive.
+pub(crate) const CONCURRENT_TRASH_ERASURES_MAX: usize = 8;
+
 /// Logins that wait for one provider, or are being checked. Further ones are refused with a temporary error.
 pub const PROVIDER_REQUESTS_MAX: usize = 4_096;
 

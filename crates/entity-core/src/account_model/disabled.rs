@@ -17,6 +17,20 @@ pub struct DisabledRecord {
     /// `None` for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<DisabledBy>,
+    /// Set if the account is deleted, and can still be restored. It is written from format level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<PendingDeletion>,
+}
+
+/// A deletion that can still be undone. Times are in milliseconds since 1970 UTC.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct PendingDeletion {
+    /// When the account was deleted.
+    pub at: u64,
+    /// When the account is erased. It is fixed at the deletion, so that no later setting shortens the promised time.
+    pub erase_at: u64,
+    /// True if the account is also disabled for another reason, and so stays disabled when it is restored.
+    pub stays_disabled: bool,
 }
 
 /// The reason for which a login provider has disabled an account.
@@ -31,13 +45,18 @@ pub enum DisabledBy {
 
 /// True if this record was written for a login provider, which can also lift it.
 pub fn is_suspension(value: &[u8]) -> bool {
-    DisabledRecord::recover(value).by.is_some()
+    DisabledRecord::recover(value).is_suspension()
 }
 
 impl DisabledRecord {
     /// The record of an account that has been disabled since the time `since`.
     pub fn new(since: u64, reason: Option<&str>, by: Option<DisabledBy>) -> Self {
-        Self { v: 1, since, reason: reason.map(Into::into), by }
+        Self { v: 1, since, reason: reason.map(Into::into), by, deletion: None }
+    }
+
+    /// True if a login provider can enable the account. It cannot restore a deleted one.
+    pub fn is_suspension(&self) -> bool {
+        self.by.is_some() && self.deletion.is_none()
     }
 
     /// Reads the record. The account is disabled even if the record cannot be read.

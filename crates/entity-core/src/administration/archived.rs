@@ -71,6 +71,11 @@ impl ArchiveIds {
         Self(record.map(|record| ArchiveIdCipher::recover(&record.value)).unwrap_or_default())
     }
 
+    /// The entry that has this id. `None` if the archive never issued it, as with the id of an imported message.
+    pub fn entry_of(&self, id: &str) -> Option<LogId> {
+        self.0.decode(id)
+    }
+
     /// The id of an entry.
     pub fn id_for(&self, row: &LogRow) -> String {
         aliases::public_id(row, &self.0)

@@ -56,6 +56,12 @@ elements! { "urn:stentor:clients:1";
     EnableAccount = "enable" -> () {}
     /// Enables a disabled account, unless its login provider has disabled it.
     EnableUnlessSuspended = "enable-unless-suspended" -> () {}
+    /// Deletes the account so that it can be restored until `erase_at`, in milliseconds since 1970 UTC. Needs format level 5.
+    TrashAccount = "trash" -> () { erase_at: u64 = "erase-at" }
+    /// Undoes [`TrashAccount`].
+    RestoreAccount = "restore" -> () {}
+    /// Erases the account, if its pending deletion has this time.
+    EraseTrashedAccount = "erase-trashed" -> () { erase_at: u64 = "erase-at" }
     /// Asks whether the account is disabled.
     GetAccountState = "state" -> AccountState {}
     /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
@@ -64,7 +70,7 @@ elements! { "urn:stentor:clients:1";
 
 one_of! {
     /// A request about an account's access.
-    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableUnlessSuspended, GetAccountState
+    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableUnlessSuspended, TrashAccount, RestoreAccount, GetAccountState
 }
 
 elements! { "urn:stentor:reset:1";

@@ -192,6 +192,11 @@ fn add_acme(document: &mut DocumentMut, config: &Config, arguments: &SetupArgume
     if config.tls.secret_file.is_none() {
         set(document, "tls", "secret_file", SECRET)?;
     }
+    // Only a new installation still has the example's domain.
+    let has_undo_setting = document.get("admin").and_then(|admin| admin.get("undo_delete_days")).is_some();
+    if first == "localhost" && !has_undo_setting {
+        set(document, "admin", "undo_delete_days", super::init::UNDO_DELETE_DAYS)?;
+    }
     set(document, "acme", "directory", directory_url(config, arguments))?;
     set(document, "acme", "terms_agreed", arguments.agree)?;
     if let Some(email) = &arguments.email {
@@ -358,6 +363,7 @@ mod tests {
                 (config.acme.directory.as_deref(), &*config.acme.contact[0]),
                 (Some(LETS_ENCRYPT), "mailto:admin@example.org")
             );
+            assert_eq!(config.admin.undo_delete_days, 30);
             assert_eq!(set_up(&done, "example.org").as_ref(), Ok(&done));
             assert!(set_up(&done, "example.net").is_err());
         }

@@ -44,7 +44,7 @@ fn metric(server: &CheckedServer, name: &str) -> usize {
 fn wait_for_startup_reads(server: &CheckedServer) {
     let jobs =
         || server.run_json(&["overview"])["members"][0]["jobs"].as_array().cloned().unwrap_or_default();
-    for name in ["domains", "keystore", "retention"] {
+    for name in ["domains", "keystore", "retention", "trash"] {
         let has_run = |job: &Value| job["name"] == name && job["ended"].is_string();
         wait_for(&format!("the job {name} has run"), || jobs().iter().any(has_run));
     }

@@ -8,7 +8,9 @@ use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::status::AccountStatus;
-use stentor_entity_core::account_model::{DISABLED, DisabledBy, DisabledRecord, ExternalIdentity};
+use stentor_entity_core::account_model::{
+    DISABLED, DisabledBy, DisabledRecord, ExternalIdentity, PendingDeletion,
+};
 use stentor_entity_core::protocol::accounts::AccountState;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
@@ -33,21 +35,39 @@ pub(super) fn disable_by(
     effects: &mut Effects,
 ) {
     let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
-    let disabled = DisabledRecord::new(since, reason, by);
+    let mut disabled = DisabledRecord::new(since, reason, by);
+    disabled.deletion =
+        user.pending_deletion().map(|deletion| PendingDeletion { stays_disabled: true, ..deletion });
+    let text =
+        reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
+    put_disabled(user, now, disabled, text, records, effects);
+}
+
+/// Stores the record, and ends the account's access. Its streams end with `text`.
+pub(super) fn put_disabled(
+    user: &mut User,
+    now: Now,
+    disabled: DisabledRecord,
+    text: String,
+    records: &[StoredRecord],
+    effects: &mut Effects,
+) {
     effects.put(STATE, DISABLED, stored::encode(&disabled));
     let was_enabled = user.disabled.is_none();
     user.disabled = Some(Box::new(disabled));
     if was_enabled {
         user.emit(now, AccountFact::StatusChanged { is_disabled: true }, effects);
     }
-    let text =
-        reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
     let error = StreamError::new(StreamCondition::NotAuthorized).with_text(text);
     user.end_access(now, AccessScope::Account { except: None, installations: records }, &error, effects);
 }
 
 /// An operator enables the account again. If its name has passed to another person, that person gets it.
 pub(super) fn enable(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
+    if user.pending_deletion().is_some() {
+        let text = format!("the account {} is deleted; restore it instead", user.jid);
+        return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
+    }
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson)) {
         ExternalIdentity::default().put(effects);
     }

@@ -163,7 +163,7 @@ fn admit(
 }
 
 fn complete_admission(user: &mut User, now: Now, effects: &mut Effects) -> HandlerResult {
-    if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_none()) {
+    if user.disabled.as_ref().is_some_and(|disabled| !disabled.is_suspension()) {
         return respond_with(&accounts::AccountDisabled {});
     }
     disabled::clear_disabled(user, now, effects);

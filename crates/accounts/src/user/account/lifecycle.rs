@@ -9,8 +9,9 @@ use stentor_engine::{CommandReply, Effects, Entity, EntityCommand, Now, RequestI
 use stentor_entity_core::account_model::CREDENTIALS;
 use stentor_entity_core::account_model::collection::{ACCOUNT, STATE};
 use stentor_entity_core::delivery::id_timestamp;
-use stentor_entity_core::protocol::IqPayload;
+use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
 use stentor_entity_core::protocol::operators::DirectRequest;
+use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::transfer::{self, Importer};
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
@@ -50,6 +51,9 @@ impl User {
                 }
                 Some(DirectRequest::OnBehalfRequest(on_behalf)) => {
                     return self.request_on_behalf(now, request_id, &on_behalf.xml, effects);
+                }
+                _ if EraseTrashedAccount::is_in(&request) => {
+                    return self.erase_trashed(now, request_id, &request, effects);
                 }
                 _ => return self.handle_operator_iq(now, request_id, request, effects),
             },

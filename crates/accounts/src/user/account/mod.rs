@@ -12,6 +12,7 @@ mod removal;
 mod removed_names;
 mod revoked_sessions;
 mod sender_history;
+mod trash;
 mod xep_0077_registration;
 mod xep_0175_guests;
 mod xep_0401_invitations;

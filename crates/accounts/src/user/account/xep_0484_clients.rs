@@ -4,7 +4,7 @@
 //! or all of them ([`super::disabled`]).
 
 use super::access::AccessScope;
-use super::disabled;
+use super::{disabled, trash};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive, respond_with};
 use crate::user::{User, sessions};
@@ -16,7 +16,7 @@ use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
-    RESOURCE_ID_PREFIX, RecordBoundResource,
+    RESOURCE_ID_PREFIX, RecordBoundResource, TrashAccount,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
@@ -34,6 +34,7 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
     match request.decode()? {
         AccessRequest::EnableAccount(_) => exclusive(disabled::enable),
         AccessRequest::EnableUnlessSuspended(_) => exclusive(disabled::enable_unless_suspended),
+        AccessRequest::RestoreAccount(_) => exclusive(trash::restore),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
         AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
         AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(records)),
@@ -60,6 +61,9 @@ fn change(
         AccessRequest::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
         AccessRequest::DisableAccount(DisableAccount { reason }) if user.account.is_some() => {
             disabled::disable_by(user, now, None, reason.as_deref(), all, effects);
+        }
+        AccessRequest::TrashAccount(TrashAccount { erase_at }) if user.account.is_some() => {
+            trash::trash(user, now, erase_at, all, effects);
         }
         _ => return Err(StanzaCondition::ItemNotFound.into()),
     }

@@ -60,6 +60,7 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("backups.hour_utc", "it needs a backup: backups.rs"),
     ("admin.requests_per_second_max", "it needs the API: api/limits.rs"),
     ("admin.second_factor_required", "it needs the console: console.rs"),
+    ("admin.undo_delete_days", "it needs the console: trash.rs"),
     ("limits.handshake_seconds_max", "its effect takes time: timeouts.rs"),
     ("limits.login_seconds_max", "its effect takes time: timeouts.rs"),
     ("limits.idle_seconds", "its effect takes time: timeouts.rs"),
