@@ -27,10 +27,49 @@ const download = (page, text) => page.evaluate(async (text) => {
   return `${answer.headers.get("content-disposition")} ${await answer.text()}`;
 }, text);
 
+const tick = (page, label) => page.$$eval("[type=checkbox]", (boxes, label) => boxes.find(
+  (box) => (box.ariaLabel ?? box.labels[0].textContent).startsWith(label)).click(), label);
+
+// A new colleague, changes of several accounts at once, and a deletion that is undone.
+async function people(page) {
+  await press(page, "Groups");
+  await press(page, "Create a group");
+  await send(page, "second-group", { group: "alumni", name: "Alumni" }, "td", "Alumni");
+  await press(page, "Accounts");
+  await press(page, "Create an account");
+  await tick(page, "Alumni");
+  await send(page, "colleague", { name: "Anna <i>Roth</i>", password }, ".notice.good", "is created");
+  await press(page, "Anna <i>Roth</i>");
+  await press(page, "Change the groups");
+  await tick(page, MARKUP);
+  await tick(page, "Alumni");
+  await send(page, "regrouped", {}, "td", MARKUP);
+  await press(page, "Accounts");
+  await tick(page, "Select Anna");
+  await tick(page, "Select Clerk 1");
+  await press(page, "Move to another group");
+  await send(page, "moved", { from: `office@${domain}`, to: `alumni@${domain}` }, ".notice.good", "Moved 2 accounts");
+  await Promise.all([page.waitForNavigation(), page.select("[aria-label=Group]", `alumni@${domain}`)]);
+  await tick(page, "Select all members of the group");
+  await press(page, "Delete");
+  await send(page, "deleted", {}, ".notice.good", "Deleted 2 accounts");
+  await press(page, "Deleted accounts");
+  await fits(page, "restorable");
+  await tick(page, "Select Anna");
+  await press(page, "Restore the selected");
+  await send(page, "restored", {}, ".notice.good", "Restored 1 account");
+  await press(page, "Accounts");
+  await press(page, "Move whole groups");
+  await page.type("#move-2", MARKUP);
+  await send(page, "groups-moved", {}, ".notice.good", "Moved 1 account");
+}
+
 async function chores(page, step) {
   await shows(page, ".concerns", "A report of spam or abuse is open");
   await fits(page, "attention");
   await press(page, "See “Reports”");
+  await press(page, "Review");
+  await fits(page, "report");
   await press(page, "Ban");
   await press(page, "Try it first");
   await shows(page, ".prose", "would remove 1 report.");
@@ -96,6 +135,7 @@ async function chores(page, step) {
   await press(page, MARKUP);
   await shows(page, ".facts", "Members32");
   await fits(page, "members");
+  await people(page);
   await press(page, "Domains");
   await press(page, "Add domains");
   await send(page, "domain", { domains: "verona.example" }, "main", "verona.example");
@@ -122,6 +162,10 @@ async function chores(page, step) {
   await press(page, "History");
   await shows(page, "td", "<i>Hello</i>");
   await fits(page, "history");
+  await press(page, "Remove");
+  await shows(page, "td", "<i>Hello</i>");
+  await page.click("[name=_sure]");
+  await send(page, "removed", {}, "td .badge", "Removed");
   await press(page, "← Back");
   await press(page, "Clear the history");
   await page.click("[name=_sure]");

@@ -13,7 +13,7 @@ use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
 use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
-use crate::operations::users;
+use crate::operations::{user_trash, users};
 use crate::registry::VERSION;
 use crate::target::AuditedDomain;
 use crate::{
@@ -136,7 +136,7 @@ impl<'a> PendingAudit<'a> {
         // Users' actions on their own accounts would push the entries of administrators out of the log. A deletion
         // happens only once for each account.
         let is_own = matches!(caller.identity, CallerIdentity::Owner(_))
-            && metadata.name != users::Remove::METADATA.name;
+            && ![users::Remove::METADATA.name, user_trash::Trash::METADATA.name].contains(&metadata.name);
         if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }

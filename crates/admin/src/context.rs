@@ -15,7 +15,8 @@ use tokio::sync::watch;
 use crate::inputs::DomainInput;
 use crate::operations::process::LogWarning;
 use crate::operations::server::ReloadReport;
-use crate::{Caller, ControlError, OperationResult};
+use crate::operations::user_trash;
+use crate::{Caller, ControlError, Operation, OperationResult};
 
 /// The phases in the life of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +98,14 @@ impl AdminContext {
         host.is_some_and(|host| {
             host.users_invite && host.registration != RegistrationPolicy::Off && !host.login.has_provider()
         })
+    }
+
+    /// The days for which a deletion can be undone. Zero if the settings or the format level do not allow that.
+    pub fn undo_delete_days(&self) -> u64 {
+        if self.administration.level() < user_trash::Trash::METADATA.level {
+            return 0;
+        }
+        self.config().admin.undo_delete_days
     }
 
     /// True if a host or a profile in the settings has an LDAP directory.

@@ -156,6 +156,29 @@ pub const CONCURRENT_CREATIONS_MAX: usize = 4;
 /// Accounts of a table that get their names at a time. Their writes share commits.
 pub const CONCURRENT_NAME_CHANGES_MAX: usize = 32;
 
+/// Accounts that one operation changes or reads at a time. Their writes share commits.
+pub const CONCURRENT_ACCOUNT_CHANGES_MAX: usize = 32;
+
+/// Bytes of the reason for which several accounts are disabled. Each of them stores it.
+pub const BATCH_REASON_BYTES_MAX: usize = 2_000;
+
+/// Accounts that one selection returns. They fit the input of the operation that changes them.
+pub const SELECTED_ACCOUNTS_MAX: usize = 15_000;
+
+const _: () = assert!(SELECTED_ACCOUNTS_MAX < INPUT_VALUES_MAX);
+
+/// How long an operation waits until an account has learnt of its new groups. After that, it responds anyway.
+pub const GROUP_UPDATE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The polling interval during [`GROUP_UPDATE_TIMEOUT`].
+pub const GROUP_UPDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// For how long the same chain of moves between groups counts as a retry.
+pub const GROUP_MOVES_RETRY_WINDOW: Duration = Duration::from_secs(24 * 3_600);
+
+/// The latest messages that are shown for a report that names none.
+pub const REPORT_LATEST_MESSAGES_MAX: usize = 5;
+
 /// Groups of a domain among which a table's group is looked up by its name.
 pub const TABLE_GROUPS_MAX: usize = 10_000;
 

@@ -20,6 +20,7 @@ use crate::limits::SENTENCES_MAX;
 use crate::pages::{accounts, rooms};
 use crate::people::with_people;
 use crate::request::ConsoleRequest;
+use crate::selection::CHOSEN_FIELD;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell, TextCard};
 
 /// Adds an operation's output to a page.
@@ -71,7 +72,7 @@ async fn add_custom(
         }
         "file.list" => page.add(files(request, &read::<Vec<_>>(entries)?)),
         "room.history" | "archive.search" => {
-            page.add(messages(request, at(input, &["room"]).as_str(), read(entries)?))
+            page.add(message_table(request, at(input, &["room"]).as_str(), read(entries)?))
         }
         "contact.list" => {
             page.set_actions([action("Add a contact", &users::Befriend::METADATA, &[]).map(PageLink::main)]);
@@ -248,27 +249,53 @@ fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
     table
 }
 
-fn messages(request: &ConsoleRequest, room: Option<&str>, entries: Vec<MessageEntry>) -> TableCard {
+/// The table of some messages. With a room, each has a button that removes it.
+pub(crate) fn message_table(
+    request: &ConsoleRequest,
+    room: Option<&str>,
+    entries: Vec<MessageEntry>,
+) -> TableCard {
     let mut table = TableCard::new("", &["Message", "From", "When"], "No messages were found.");
-    for MessageEntry { id, author, message } in entries {
+    for entry in entries {
+        // The removed message itself stays in the history, and is marked.
+        if entry.message.is_removal_notice && room.is_some() {
+            continue;
+        }
+        let remove = room.and_then(|room| removal_action(request, "Remove", room, &entry));
+        let MessageEntry { author, message, .. } = entry;
         let from = message.from.unwrap_or_default();
         let from = match from.split_once('/') {
-            Some((_, nickname)) if room.is_some() => nickname,
+            Some((_, nickname)) if author.is_some() => nickname,
             _ => from.as_str(),
         };
+        let text = match message.text {
+            Some(text) => TableCell::text(text),
+            None if message.is_removed => TableCell::badge("Removed", StatusTone::Warn),
+            None => TableCell::badge("No text, or encrypted", StatusTone::Plain),
+        };
         let cells = vec![
-            message
-                .text
-                .map_or(TableCell::badge("No text, or encrypted", StatusTone::Plain), TableCell::text),
+            text,
             TableCell::text(from).with_note(author.unwrap_or_default()),
             TableCell::time(&message.time),
         ];
-        table.add(
-            cells,
-            [room.and_then(|room| {
-                request.action("Remove", &history::Retract::METADATA, &[("room", room), ("id", &id)])
-            })],
-        );
+        table.add(cells, [remove]);
     }
     table
+}
+
+/// The button that removes a message from a room. `None` if it is removed already.
+pub(crate) fn removal_action(
+    request: &ConsoleRequest,
+    label: &str,
+    room: &str,
+    entry: &MessageEntry,
+) -> Option<PageLink> {
+    if entry.message.is_removed {
+        return None;
+    }
+    request.action(
+        label,
+        &history::Retract::METADATA,
+        &[("room", room), ("id", &entry.id), (CHOSEN_FIELD, "yes")],
+    )
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use stentor_admin::{FieldKind, InputField, OperationEntry, OperationResult};
+use stentor_admin::{ControlError, FieldKind, InputField, OperationEntry, OperationResult};
 
 use crate::generic_output::{at, plain};
 use crate::inputs::{is_multi_line, label_of};
@@ -21,17 +21,22 @@ const SUBJECT_KEY: &str = "_subject";
 /// An operation whose form starts with the current values.
 struct EditForm {
     operation: &'static str,
-    /// The operation that shows the current values, and their path in its output.
+    /// The operation that shows the current values, and their path in its output. It may lead to a list of addresses.
     source: (&'static str, &'static [&'static str]),
     /// The text field that it edits. Without one, it edits a room's settings.
     text_field: Option<&'static str>,
 }
 
-const EDIT_FORMS: [EditForm; 5] = [
+const EDIT_FORMS: [EditForm; 6] = [
     EditForm { operation: "room.config", source: ("room.show", &["values"]), text_field: None },
     EditForm { operation: "room.set-defaults", source: ("room.defaults", &["values"]), text_field: None },
     EditForm { operation: "welcome.change", source: ("welcome.show", &[]), text_field: Some("text") },
     EditForm { operation: "profile.change", source: ("profile.show", &[]), text_field: Some("name") },
+    EditForm {
+        operation: "user.set-groups",
+        source: ("user.groups", &["entries"]),
+        text_field: Some("groups"),
+    },
     EditForm { operation: "group.change", source: ("group.show", &[]), text_field: Some("name") },
 ];
 
@@ -121,11 +126,21 @@ impl CurrentValues {
             input.to_string()
         };
         let output = request.dispatch(source.metadata.name, input).await?;
+        if at(&output, &["has_more"]) == true {
+            return Err(ControlError::refused(
+                "the list is too long for this form; change its entries one by one",
+            ));
+        }
         let mut fields = Vec::new();
         for field in entry.fields() {
             let is_edited = field.is_setting || form.text_field == Some(field.name.as_str());
             if is_edited && field.kind != FieldKind::Secret {
-                let text = field_text(at(at(&output, path), &[&field.name]));
+                let text = match at(&output, path) {
+                    Value::Array(entries) => {
+                        field_text(&entries.iter().map(|entry| at(entry, &["jid"]).clone()).collect())
+                    }
+                    object => field_text(at(object, &[&field.name])),
+                };
                 fields.push((field, text));
             }
         }

@@ -3,7 +3,8 @@
 //! Field names that begin with `_` belong to the console: `_proof` is the CSRF token, `_sure` confirms a destructive
 //! operation, `_back` is the previous page, `_next` is the page to show afterwards, `_run` starts a read-only
 //! operation, `_domain` is the domain for names that are typed without one, `_task` reduces a form to one task
-//! (`group_forms.rs`), and `_shown` has the values that the form showed (`edits.rs`).
+//! (`group_forms.rs`), and `_shown` has the values that the form showed (`edits.rs`). `_chosen` says that another page
+//! has chosen the form's subject (`selection.rs`, `subjects.rs`).
 
 use actix_web::http::StatusCode;
 use askama::Template;
@@ -13,14 +14,18 @@ use stentor_admin::{ControlError, FieldKind, InputField, OperationEffect, Operat
 
 use crate::edits::{CurrentValues, FormEdits, SHOWN_FIELD};
 use crate::group_forms::{self, GroupTask};
+use crate::guard::cross_site_error;
 use crate::humanize::sentence;
 use crate::inputs::{FieldOption, FormContext, FormInput};
 use crate::layout::error_status;
 use crate::limits::FLASH_BYTES_MAX;
 use crate::pages::{OPERATIONS_PATH, joining, section_of};
 use crate::request::{ConsoleRequest, FormValues, too_large};
+use crate::selection::CHOSEN_FIELD;
+use crate::subjects::FormSubject;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
-use crate::{custom_output, generic_output, titles};
+use crate::wording::error_text;
+use crate::{custom_output, generic_output, group_moves, selection, subjects, titles};
 
 /// The response to showing or submitting a form.
 pub(crate) enum FormOutcome {
@@ -38,6 +43,8 @@ struct OperationForm {
     entry: &'static OperationEntry,
     notice: Option<NoticeBox>,
     hidden: Vec<(String, String)>,
+    /// The names and values of the fields that name the subject, which the page shows in its own way.
+    fixed: Vec<(String, String)>,
     inputs: Vec<FormInput>,
     /// The domains to choose from for names that are typed without one. Empty if there is no choice.
     domains: Vec<String>,
@@ -75,7 +82,7 @@ impl OperationForm {
             && inputs.iter().any(FormInput::needs_domain);
         let own = if is_reading { ("_run", "yes") } else { ("_proof", request.csrf_token.as_str()) };
         let shown = form_context.current_values().map(CurrentValues::to_json).unwrap_or_default();
-        let kept = ["_back", "_next", "_domain"].map(|name| (name, values.get(name)));
+        let kept = ["_back", "_next", "_domain", CHOSEN_FIELD].map(|name| (name, values.get(name)));
         let hidden = kept.into_iter().chain([own, (SHOWN_FIELD, shown.as_str())]);
         let hidden = hidden.chain(task.map(GroupTask::hidden_values).unwrap_or_default());
         Self {
@@ -85,6 +92,7 @@ impl OperationForm {
                 .filter(|(_, value)| !value.is_empty())
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
+            fixed: Vec::new(),
             inputs,
             domains: if has_choice { form_context.domains.clone() } else { Vec::new() },
             accounts: form_context.accounts.clone(),
@@ -94,6 +102,18 @@ impl OperationForm {
             button: task.map_or_else(|| titles::button(entry), |task| task.title.to_owned()),
             back: safe_return_path(values.get("_back")).to_owned(),
         }
+    }
+
+    /// Hides the fields that name the form's subject.
+    fn with_subject(mut self, subject: &FormSubject, values: &FormValues) -> Self {
+        for name in &subject.fixed_fields {
+            self.inputs.retain(|input| input.field.name != *name);
+            self.fixed.push((name.clone(), values.all(name)));
+        }
+        if let Some(button) = subject.button {
+            self.button = button.to_owned();
+        }
+        self
     }
 
     /// Reduces the form to a button that sends these values again and continues at `after`.
@@ -132,12 +152,12 @@ fn confirmation(entry: &OperationEntry) -> Option<&'static str> {
 }
 
 /// Returns `address` if it is a console page, otherwise a default. So no link can make a form lead to another site.
-fn safe_return_path(address: &str) -> &str {
+pub(crate) fn safe_return_path(address: &str) -> &str {
     let is_own = address.starts_with("/console/") && address.bytes().all(|byte| byte.is_ascii_graphic());
     if is_own { address } else { OPERATIONS_PATH }
 }
 
-fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> ConsolePage {
+pub(crate) fn page(request: &ConsoleRequest, entry: &OperationEntry, values: &FormValues) -> ConsolePage {
     let (title, intro) = match GroupTask::find(entry, values) {
         Some(task) => (task.title.to_owned(), task.intro.to_owned()),
         None => titles::heading(entry),
@@ -184,7 +204,14 @@ pub(crate) async fn show(
     if let Some(page) = joining::show_form(request, entry, may_run).await? {
         return Ok(FormOutcome::Page(StatusCode::OK, Box::new(page)));
     }
-    let values = &request.query;
+    if group_moves::is_form_of(entry) {
+        return group_moves::show(request, entry).await;
+    }
+    // A link on another site must not make the server read a subject.
+    if !may_run && request.query.contains(CHOSEN_FIELD) {
+        return Err(cross_site_error());
+    }
+    let values = &selection::initial_values(request, entry).await?;
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();
     let is_complete = required.iter().all(|field| !values.get(&field.name).is_empty());
     // Such an operation may read the whole store, or is in the audit log. So it waits for its button.
@@ -196,7 +223,9 @@ pub(crate) async fn show(
         return Ok(submit(request, entry, values.clone()).await);
     }
     let mut page = page(request, entry, values);
-    page.add(OperationForm::new(request, entry, &FormContext::load(request, entry, values).await, values));
+    let subject = subjects::add(&mut page, request, entry, values).await?;
+    let form = OperationForm::new(request, entry, &FormContext::load(request, entry, values).await, values);
+    page.add(form.with_subject(&subject, values));
     Ok(FormOutcome::Page(StatusCode::OK, Box::new(page)))
 }
 
@@ -209,6 +238,9 @@ pub(crate) async fn submit(
     if let Some(outcome) = joining::submit_form(request, entry, &values).await {
         return outcome;
     }
+    if group_moves::is_form_of(entry) {
+        return group_moves::submit(request, entry, &values).await;
+    }
     let form_context = FormContext::load(request, entry, &values).await;
     let edits = form_context.current_values().map(|current| current.compare(&values)).unwrap_or_default();
     // These fields are not saved, and show their current values if the form comes back.
@@ -220,13 +252,10 @@ pub(crate) async fn submit(
         Ok(Some(called)) => called,
         Ok(None) => return done(&values, "nothing was changed"),
         Err(error) => {
-            page.add(OperationForm {
-                notice: Some(NoticeBox::new(
-                    StatusTone::Bad,
-                    sentence(titles::without_command_hint(&error.message)),
-                )),
-                ..form
-            });
+            // If the subject cannot be shown, the form shows the fields that name it.
+            let subject = subjects::add(&mut page, request, entry, &values).await.unwrap_or_default();
+            let notice = Some(NoticeBox::new(StatusTone::Bad, error_text(&error, &entry.fields())));
+            page.add(OperationForm { notice, ..form.with_subject(&subject, &values) });
             return FormOutcome::Page(error_status(&error), Box::new(page));
         }
     };
@@ -259,6 +288,10 @@ pub(crate) async fn submit(
         return done(&values, line);
     } else {
         page.intro.clear();
+        // The previous page may have been about something that is now gone.
+        if !values.get("_next").is_empty() {
+            page.back = Some(PageLink::new("Back", safe_return_path(values.get("_next"))));
+        }
         if generic_output::secret(&output).is_none() {
             page.add(NoticeBox::new(StatusTone::Good, "Done."));
         }
@@ -268,7 +301,7 @@ pub(crate) async fn submit(
 }
 
 /// Leaves the form for the next page, which shows this message.
-fn done(values: &FormValues, message: &str) -> FormOutcome {
+pub(crate) fn done(values: &FormValues, message: &str) -> FormOutcome {
     let next = Some(values.get("_next")).filter(|next| !next.is_empty()).unwrap_or(values.get("_back"));
     FormOutcome::Done { next: safe_return_path(next).to_owned(), flash: sentence(message) }
 }
@@ -316,8 +349,9 @@ async fn call(
     }
     // An empty field is left out of an input, but a person who has emptied it wants the value removed.
     if let Some(input) = input.as_object_mut() {
-        for name in &edits.changed {
-            input.entry(name.as_str()).or_insert_with(|| Value::from(""));
+        for field in fields.iter().filter(|field| edits.changed.contains(&field.name)) {
+            let empty = if field.is_list { Value::Array(Vec::new()) } else { Value::from("") };
+            input.entry(field.name.as_str()).or_insert(empty);
         }
     }
     if input.to_string().len() > entry.metadata.input_bytes_max {

@@ -65,6 +65,20 @@ pub(crate) fn sentence(text: &str) -> String {
     if text.ends_with(['.', '?', '!']) { text } else { text + "." }
 }
 
+/// The parts of a name before, in and after its first number. `None` if it has no number.
+pub(crate) fn split_at_number(name: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = name.split_at(name.find(|character: char| character.is_ascii_digit())?);
+    let (digits, after) =
+        rest.split_at(rest.find(|character: char| !character.is_ascii_digit()).unwrap_or(rest.len()));
+    Some((before, digits, after))
+}
+
+/// The key by which names are sorted, so that "Class 9" comes before "Class 10".
+pub(crate) fn name_order(name: &str) -> (String, u64, String) {
+    let (before, digits, after) = split_at_number(name).unwrap_or((name, "", ""));
+    (before.to_lowercase(), digits.parse().unwrap_or_default(), after.to_lowercase())
+}
+
 /// The label of a key in JSON. A unit at its end is left out, since the value shows it.
 pub(crate) fn label(key: &str) -> String {
     let key = key.strip_prefix("is_").unwrap_or(key);

@@ -1,17 +1,26 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
-use stentor_admin::operations::{group_list, user_list};
+use stentor_admin::operations::group_list::{self, GroupEntry};
+use stentor_admin::operations::user_list;
 use stentor_admin::{FieldKind, InputField, OperationEntry, OperationResult};
 
 use crate::edits::CurrentValues;
-use crate::humanize::{label, sentence};
-use crate::limits::SUGGESTED_ACCOUNTS_MAX;
+use crate::humanize::{label, name_order, sentence};
+use crate::limits::{SUGGESTED_ACCOUNTS_MAX, SUGGESTED_GROUPS_MAX};
 use crate::people;
 use crate::request::{ConsoleRequest, FormValues, parse_optional};
+use crate::selection::CHOSEN_FIELD;
 use crate::titles::without_commands;
 
 /// Fields that nobody fills in. Buttons set them, or the owner of an account does.
 const HIDDEN_FIELDS: [&str; 3] = ["after", "dry_run", "picture"];
+
+/// The operations whose fields for one group are menus. They take only groups that exist, and none of a directory.
+const GROUP_MENU_OPERATIONS: [&str; 2] = ["group.add", "group.move"];
+
+/// The fields that are of no use once another page has chosen the subject, each with its operation.
+const UNUSED_WITH_SUBJECT: [(&str, &str); 3] =
+    [("group.add", "name"), ("report.dismiss", "about"), ("report.dismiss", "host")];
 
 /// A value that a form offers to pick.
 #[derive(Clone)]
@@ -33,10 +42,14 @@ pub(crate) struct FormContext {
     pub accounts: Vec<FieldOption>,
     /// True if the domain has further accounts.
     has_more_accounts: bool,
-    /// The first groups of that domain, if a field takes some.
+    /// The first groups of that domain, if a field offers them.
     groups: Vec<FieldOption>,
     /// True if the domain has further groups.
     has_more_groups: bool,
+    /// True if a field for one group is a menu.
+    has_group_menus: bool,
+    /// The fields that the form's subject makes needless.
+    unused_fields: Vec<&'static str>,
     /// The current values, if the form edits some. The error says why they could not be read.
     pub current: OperationResult<Option<CurrentValues>>,
 }
@@ -61,10 +74,19 @@ impl FormContext {
             has_more_accounts: false,
             groups: Vec::new(),
             has_more_groups: false,
+            has_group_menus: GROUP_MENU_OPERATIONS.contains(&entry.metadata.name),
+            unused_fields: Vec::new(),
             current,
         };
         let is_new = matches!(entry.metadata.name, "user.add" | "group.remove");
+        let is_chosen = values.contains(CHOSEN_FIELD);
+        for (operation, field) in UNUSED_WITH_SUBJECT {
+            if is_chosen && operation == entry.metadata.name {
+                known.unused_fields.push(field);
+            }
+        }
         if !is_new
+            && !is_chosen
             && fields
                 .iter()
                 .any(|field| takes_account(field) && (field.is_list || values.get(&field.name).is_empty()))
@@ -72,9 +94,10 @@ impl FormContext {
             (known.accounts, known.has_more_accounts) =
                 first_accounts(request, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
-        if let Some(field) = fields.iter().find(|field| takes_groups(field) || takes_optional_group(field)) {
+        let is_joined = known.has_group_menus || fields.iter().any(takes_groups);
+        if is_joined || fields.iter().any(takes_optional_group) {
             (known.groups, known.has_more_groups) =
-                first_groups(request, &known.domain, field).await.unwrap_or_default();
+                first_groups(request, &known.domain, is_joined).await.unwrap_or_default();
         }
         known
     }
@@ -93,7 +116,7 @@ impl FormContext {
             // It is offered after the server has refused the form.
             "force" => values.contains("_proof"),
             "host" => self.domains.len() != 1,
-            name => !HIDDEN_FIELDS.contains(&name),
+            name => !HIDDEN_FIELDS.contains(&name) && !self.unused_fields.contains(&name),
         };
         fields.into_iter().filter(is_shown).map(|field| self.input(field, values)).collect()
     }
@@ -138,15 +161,49 @@ impl FormContext {
             (option, is_ticked)
         };
         let boxes = offered.into_iter().map(with_state).collect();
-        let is_cut = (field.is_list && takes_account(&field) && self.has_more_accounts)
-            || (takes_groups(&field) && self.has_more_groups);
-        let groups = if takes_optional_group(&field) { self.groups.clone() } else { Vec::new() };
-        let value = if field.is_list { rest.join("\n") } else { value.clone() };
-        FormInput { value, boxes, is_cut, groups, field }
+        FormInput {
+            menu: self.menu(&field, &value),
+            groups: if takes_optional_group(&field) { self.groups.clone() } else { Vec::new() },
+            cut_remark: self.cut_remark(&field),
+            value: if field.is_list { rest.join("\n") } else { value.clone() },
+            boxes,
+            field,
+        }
+    }
+
+    /// The groups to choose from in a field for one group. Empty if the field must be typed.
+    fn menu(&self, field: &InputField, value: &str) -> Vec<FieldOption> {
+        let is_offered = value.is_empty() || self.groups.iter().any(|group| group.value == value);
+        let is_one_group = field.format == "group" && !field.is_list;
+        // Without a named domain, the person may want a group of another one.
+        let is_complete = !self.has_more_groups && (self.is_named || self.domains.len() == 1);
+        if self.has_group_menus && is_one_group && is_offered && is_complete {
+            self.groups.clone()
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// The sentence that says that a field's boxes are only a part of what can be chosen.
+    fn cut_remark(&self, field: &InputField) -> Option<String> {
+        if takes_account(field) && self.has_more_accounts {
+            Some(format!(
+                "Only the first {} accounts are listed. Type the names of others below, or select any number of \
+                 people on the page “Accounts”.",
+                self.accounts.len()
+            ))
+        } else if takes_groups(field) && self.has_more_groups {
+            Some(format!(
+                "Only the first {} groups are listed. Type the addresses of others below.",
+                self.groups.len()
+            ))
+        } else {
+            None
+        }
     }
 }
 
-/// The first accounts of a host, or of all hosts if `host` is empty, and whether there are more.
+/// The first accounts of a host, or of all hosts if `host` is empty. Also returns whether there are more.
 async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<(Vec<FieldOption>, bool)> {
     let input = user_list::List {
         host: parse_optional("host", host)?,
@@ -164,25 +221,34 @@ async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult
     Ok((addresses.into_iter().map(option).collect(), list.has_more))
 }
 
-/// The first groups of a host that this field can take, and whether there are more.
-async fn first_groups(
+/// The first groups of a host, by their names. Also returns whether there are more.
+pub(crate) async fn first_group_entries(
     request: &ConsoleRequest,
     host: &str,
-    field: &InputField,
-) -> OperationResult<(Vec<FieldOption>, bool)> {
+) -> OperationResult<(Vec<GroupEntry>, bool)> {
     let input = group_list::List {
         host: parse_optional("host", host)?,
         prefix: None,
-        limit: Some(SUGGESTED_ACCOUNTS_MAX as u16),
+        limit: Some(SUGGESTED_GROUPS_MAX as u16),
         after: None,
     };
     let mut list = request.call(&input).await?;
-    if takes_groups(field) {
-        // Such a field adds somebody to groups, and the directory decides who is in its own.
-        list.entries.retain(|entry| !entry.is_directory);
+    list.entries.sort_by_cached_key(|entry| name_order(&entry.name));
+    Ok((list.entries, list.has_more))
+}
+
+/// The first groups of a host, and whether there are more. With `is_joined`, only those that people can be added to.
+async fn first_groups(
+    request: &ConsoleRequest,
+    host: &str,
+    is_joined: bool,
+) -> OperationResult<(Vec<FieldOption>, bool)> {
+    let (mut entries, has_more) = first_group_entries(request, host).await?;
+    if is_joined {
+        entries.retain(|entry| !entry.is_directory && !entry.has_everybody);
     }
-    let groups = list.entries.into_iter().map(|entry| FieldOption { value: entry.group, name: entry.name });
-    Ok((groups.collect(), list.has_more))
+    let groups = entries.into_iter().map(|entry| FieldOption { value: entry.group, name: entry.name });
+    Ok((groups.collect(), has_more))
 }
 
 fn takes_groups(field: &InputField) -> bool {
@@ -203,8 +269,10 @@ pub(crate) struct FormInput {
     pub value: String,
     /// The values of a list that can be ticked, each with its state.
     pub boxes: Vec<(FieldOption, bool)>,
-    /// True if there are more values than boxes.
-    pub is_cut: bool,
+    /// Set if there is more to choose than the boxes.
+    pub cut_remark: Option<String>,
+    /// The named values of which one can be chosen. Empty if the field has no such menu.
+    pub menu: Vec<FieldOption>,
     /// The groups that the field suggests.
     pub groups: Vec<FieldOption>,
 }
@@ -242,7 +310,15 @@ impl FormInput {
     }
 
     pub(crate) fn is_optional(&self) -> bool {
-        !self.field.is_required && self.field.default.is_none() && !self.field.is_setting
+        // Only a domain with a login provider needs no password.
+        let is_password = self.field.name == "password";
+        !self.field.is_required && self.field.default.is_none() && !self.field.is_setting && !is_password
+    }
+
+    /// True if entries can be typed below the boxes. Groups need that only if one has no box.
+    pub(crate) fn takes_typed_entries(&self) -> bool {
+        let has_all_groups = takes_groups(&self.field) && self.cut_remark.is_none() && self.value.is_empty();
+        self.field.kind == FieldKind::Address && !has_all_groups
     }
 
     pub(crate) fn takes_account(&self) -> bool {
@@ -264,6 +340,10 @@ impl FormInput {
             }
             None => sentence(&text),
         };
+        let is_picked = !self.menu.is_empty() || !self.boxes.is_empty() && !self.takes_typed_entries();
+        if is_picked && self.field.format == "group" {
+            return help;
+        }
         if self.needs_domain() && self.field.format == "group" {
             help += " The group's name is enough.";
         } else if self.needs_domain() {

@@ -7,10 +7,10 @@ use askama::Template;
 use stentor_admin::{CallerIdentity, ControlError};
 use stentor_http::browser::html;
 
-use crate::humanize::sentence;
 use crate::pages::{MenuEntry, visible_menu};
 use crate::request::ConsoleRequest;
 use crate::view::{ConsolePage, NoticeBox, StatusTone};
+use crate::wording::error_text;
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
 const LOG_TARGET: &str = "stentor_console::frame";
@@ -85,6 +85,6 @@ pub(crate) fn error_page(section: &'static str, error: &ControlError) -> Console
         _ => "That did not work",
     };
     let mut page = ConsolePage::new(section, title);
-    page.add(NoticeBox::new(StatusTone::Bad, sentence(&error.message)));
+    page.add(NoticeBox::new(StatusTone::Bad, error_text(error, &[])));
     page
 }

@@ -8,6 +8,12 @@ pub(crate) const PAGE_ROWS: usize = 50;
 /// Accounts that a form offers to pick. Others are typed.
 pub(crate) const SUGGESTED_ACCOUNTS_MAX: usize = 200;
 
+/// Groups that a form offers to pick. It is one page of their list, and leaves space in [`FIELDS_MAX`].
+pub(crate) const SUGGESTED_GROUPS_MAX: usize = 500;
+
+/// Selected accounts that a form names. It counts the others.
+pub(crate) const SELECTED_NAMED_MAX: usize = 30;
+
 /// Accounts up to which a page counts the active ones at once. With more, it has a button.
 pub(crate) const INLINE_COUNT_ACCOUNTS_MAX: usize = 500;
 

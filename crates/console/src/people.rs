@@ -12,7 +12,7 @@ use stentor_admin::{ControlError, Operation, OperationResult};
 
 use crate::pages::accounts;
 use crate::request::{ConsoleRequest, parse_required};
-use crate::view::{Avatar, TableCard, address};
+use crate::view::{Avatar, TableCard, TableCell, address};
 
 pub(crate) const PICTURE_PATH: &str = "/console/picture";
 
@@ -73,6 +73,14 @@ pub(crate) async fn with_people(
         }
     }
     Ok(table)
+}
+
+/// Adds the name and the picture to one cell, if it holds an account.
+pub(crate) async fn cell(request: &ConsoleRequest, cell: TableCell) -> OperationResult<TableCell> {
+    let mut table = TableCard::default();
+    table.add(vec![cell], []);
+    let mut cells = with_people(request, table).await?.rows.into_iter().flat_map(|row| row.cells);
+    Ok(cells.next().unwrap_or_default())
 }
 
 /// Serves an account's picture. Users choose its bytes, so only image formats without scripts are served.

@@ -186,6 +186,11 @@ impl ConsoleRequest {
         self.may_call(metadata) && self.context.administration.level() >= metadata.level
     }
 
+    /// The days for which a deletion can be undone. Zero if it erases at once.
+    pub(crate) fn undo_delete_days(&self) -> u64 {
+        self.context.undo_delete_days()
+    }
+
     /// The public base URL of an account's domain.
     pub(crate) fn public_url(&self, account: &str) -> String {
         self.context.config().web.url(&self.host_of(account).unwrap_or_default())

@@ -19,6 +19,7 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("domain.remove", "Delete a domain with all its data", "Delete"),
     ("file.list", "Files of an account", "Show"),
     ("invitation.links", "Invitations to hand out", "Show"),
+    ("group.move", "Move accounts to another group", "Move"),
     ("invite", "Invite somebody", "Invite somebody"),
     ("node.list", "Nodes of an account", "Show"),
     ("report.dismiss", "Dismiss reports", "Dismiss"),
@@ -30,7 +31,13 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("token.create", "Create a token", "Create a token"),
     ("trace", "Trace messages", "Trace"),
     ("user.befriend", "Make two accounts contacts", "Make them contacts"),
+    ("user.delete-many", "Delete accounts with all their data", "Delete"),
+    ("user.disable-many", "Disable accounts", "Disable"),
     ("user.export", "Export an account's data", "Export"),
+    ("user.onboard", "Create an account", "Create an account"),
+    ("user.restore", "Restore accounts", "Restore"),
+    ("user.set-groups", "Change the groups", "Save"),
+    ("user.trash", "Delete accounts", "Delete"),
     ("welcome.change", "Welcome message", "Save"),
 ];
 

@@ -5,6 +5,8 @@ use std::fmt;
 use askama::Template;
 use askama::filters::HtmlSafe;
 
+use crate::selection::SelectionBar;
+
 /// The content of a page, without the layout around it.
 #[derive(Default)]
 pub(crate) struct ConsolePage {
@@ -195,6 +197,8 @@ pub(crate) struct TableCard {
     pub pages: Vec<PageLink>,
     /// True if a search replaces it.
     pub is_result: bool,
+    /// Set if the rows can be ticked. The first cell of each is then an account.
+    pub selection: Option<SelectionBar>,
 }
 
 pub(crate) struct TableRow {
@@ -224,6 +228,22 @@ impl TableCard {
 pub(crate) struct PropertyCard {
     pub title: String,
     pub facts: Vec<(String, TableCell)>,
+}
+
+/// The first people of a selection, in a card.
+#[derive(Template)]
+#[template(path = "people.html")]
+pub(crate) struct PeopleCard {
+    pub title: String,
+    pub people: Vec<TableCell>,
+    /// The number of those that are not named.
+    pub others: u64,
+}
+
+impl PeopleCard {
+    fn others_text(&self) -> String {
+        crate::humanize::number(self.others)
+    }
 }
 
 /// A message in a coloured box.

@@ -1,5 +1,6 @@
 //! Where a new password comes from: an option, the standard input, or the terminal without echo.
 
+use std::fmt::Display;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
@@ -20,7 +21,7 @@ const INTERRUPT: u8 = 3;
 /// The password for `jid`.
 pub(super) fn read(
     arguments: &PasswordInput,
-    jid: &BareJid,
+    jid: &impl Display,
     output: &CliOutput,
 ) -> Result<PasswordInput, CliError> {
     let stdin = io::stdin();
@@ -66,7 +67,7 @@ fn refused(why: impl Into<String>) -> CliError {
     CliError::new(ControlErrorKind::Refused, why)
 }
 
-fn prompt_twice(jid: &BareJid) -> Result<String, CliError> {
+fn prompt_twice(jid: &impl Display) -> Result<String, CliError> {
     let first = prompt_hidden(&format!("Password for {jid}: "), line)?;
     let second = prompt_hidden("Repeat it: ", line)?;
     if first == second {

@@ -94,11 +94,15 @@ impl CliSession {
         self.output.print(&all.entries, |_| operation.format_output(&all))
     }
 
-    /// Fills in a new password for this account: from its option, the standard input, or the terminal.
+    /// Fills in a new password for this account or person: from its option, the standard input, or the terminal.
     ///
     /// # Errors
     /// No server is running, which is checked before prompting. Or the text is not a valid password.
-    pub fn read_password(&self, password: &mut PasswordInput, account: &BareJid) -> Result<(), CliError> {
+    pub fn read_password(
+        &self,
+        password: &mut PasswordInput,
+        account: &impl std::fmt::Display,
+    ) -> Result<(), CliError> {
         self.connect()?;
         *password = password::read(password, account, &self.output)?;
         Ok(())

@@ -72,6 +72,17 @@ impl AdminContext {
         Ok(ProfileSummary::read(results))
     }
 
+    /// True if a search for this text finds the account. It reads the account itself, and needs no index.
+    pub(crate) async fn is_found_by(&self, account: &BareJid, text: &str) -> OperationResult<bool> {
+        let query = NameQuery::new(text);
+        // A text without a letter or a digit would match everybody.
+        if query.term_prefixes().is_empty() {
+            return Ok(false);
+        }
+        let profile = self.profile_summary(account).await?;
+        Ok(profile.is_some_and(|profile| query.matches(account, &indexed_text(account, &profile))))
+    }
+
     /// Finds at most `limit` accounts of a domain, or of all domains.
     pub(crate) async fn search_names(
         &self,

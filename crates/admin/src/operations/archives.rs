@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 use stentor_runtime::RuntimeHandle;
+use stentor_xmpp::{Stanza, ns};
 
 use crate::cli::{CliError, CliSession, plural, write};
 use crate::inputs::AccountJid;
@@ -53,24 +54,37 @@ pub struct ArchiveEntry {
     pub text: Option<String>,
     /// The complete message as XML.
     pub stanza: String,
+    /// True if the message was removed, and only its sender and its time are left. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_removed: bool,
+    /// True if the message only tells apps to remove another one. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_removal_notice: bool,
 }
 
 impl ArchiveEntry {
+    /// The text that a command prints for the message.
+    pub(super) fn shown_text(&self) -> &str {
+        if self.is_removed { "(removed)" } else { self.text.as_deref().unwrap_or_default() }
+    }
+
     /// The entry for a message that has this id in its archive.
     pub(super) fn new(archive_id: String, ArchivedMessage { time, stanza, .. }: ArchivedMessage) -> Self {
         let message_id = stanza.id().map(str::to_owned);
         let [from, to] = [stanza.from(), stanza.to()].map(|jid| jid.map(ToString::to_string));
         let written = String::from_utf8_lossy(&stanza.to_bytes()).into_owned();
-        Self {
-            message_id,
-            archive_id: Some(archive_id),
-            time,
-            from,
-            to,
-            text: stanza.child_text("body"),
-            stanza: written,
-        }
+        let text = stanza.child_text("body");
+        let [is_removed, is_removal_notice] = removal_marks(&stanza);
+        let archive_id = Some(archive_id);
+        Self { message_id, archive_id, time, from, to, text, stanza: written, is_removed, is_removal_notice }
     }
+}
+
+/// The values of [`ArchiveEntry::is_removed`] and [`ArchiveEntry::is_removal_notice`] for a message (XEP-0424).
+pub(super) fn removal_marks(message: &Stanza) -> [bool; 2] {
+    // A sender must not hide a text from moderators by adding one of these elements.
+    let has_text = message.child_text("body").is_some();
+    ["retracted", "retract"].map(|name| !has_text && message.has_child(name, ns::RETRACT))
 }
 
 impl Operation for Export {

@@ -63,7 +63,20 @@ impl From<ChatSummary> for ChatEntry {
         let to = part(|message| message.to().map(ToString::to_string));
         let text = part(|message| message.child_text("body"));
         let message_id = part(|message| message.id().map(str::to_owned));
-        let last = ArchiveEntry { message_id, archive_id: Some(id.clone()), time, from, to, text, stanza };
+        let [is_removed, is_removal_notice] =
+            message.as_ref().map(super::archives::removal_marks).unwrap_or_default();
+        let archive_id = Some(id.clone());
+        let last = ArchiveEntry {
+            message_id,
+            archive_id,
+            time,
+            from,
+            to,
+            text,
+            stanza,
+            is_removed,
+            is_removal_notice,
+        };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }
 }

@@ -335,7 +335,7 @@ async fn find(
 
 fn lines(page: &CursorPage<MessageEntry>) -> Vec<String> {
     let row = |MessageEntry { id, message, .. }: &MessageEntry| {
-        let shown = [&message.from, &message.text].map(|text| text.clone().unwrap_or_default());
+        let shown = [message.from.as_deref().unwrap_or_default(), message.shown_text()].map(str::to_owned);
         [message.time.clone(), id.clone()].into_iter().chain(shown).collect()
     };
     crate::cli::table(&["TIME", "ID", "FROM", "TEXT"], &page.entries.iter().map(row).collect::<Vec<_>>())

@@ -21,6 +21,7 @@ pub mod dns;
 pub mod domains;
 pub mod files;
 pub mod group_list;
+pub mod group_moves;
 mod group_names;
 pub mod groups;
 pub mod history;
@@ -31,14 +32,17 @@ pub mod invited_groups;
 pub mod ldap;
 pub mod login_check;
 pub mod memberships;
+pub mod message_lookup;
 pub mod nodes;
 pub mod overview;
+pub mod owned_rooms;
 pub mod password_reset;
 pub mod process;
 pub mod profiles;
 pub mod push;
 pub mod push_apps;
 pub mod push_registration;
+pub mod report_details;
 pub mod reports;
 pub mod room_declaration;
 pub mod room_defaults;
@@ -61,9 +65,14 @@ pub mod tokens;
 pub mod trace;
 pub mod transfer;
 pub mod upgrade;
+pub mod user_batches;
 pub mod user_count;
 pub mod user_export;
+pub mod user_groups;
 pub mod user_list;
+pub mod user_onboarding;
+pub mod user_selection;
+pub mod user_trash;
 pub mod users;
 pub mod webhooks;
 pub mod welcome;
@@ -86,26 +95,35 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<certificates::Show>(),
     OperationEntry::new::<certificates::Renew>(),
     OperationEntry::new::<certificates::Remove>(),
+    OperationEntry::new::<user_onboarding::Onboard>(),
     OperationEntry::new::<users::Add>(),
     OperationEntry::new::<bulk::Bulk>(),
     OperationEntry::new::<users::Passwd>(),
     OperationEntry::new::<password_reset::Reset>(),
     OperationEntry::new::<users::Disable>(),
+    OperationEntry::new::<user_batches::DisableMany>(),
     OperationEntry::new::<users::Enable>(),
     OperationEntry::new::<ban::Ban>(),
     OperationEntry::new::<ban_list::Unban>(),
     OperationEntry::new::<ban_list::Banned>(),
     OperationEntry::new::<users::Remove>(),
+    OperationEntry::new::<user_batches::DeleteMany>(),
+    OperationEntry::new::<user_trash::Trash>(),
+    OperationEntry::new::<user_trash::Restore>(),
+    OperationEntry::new::<user_trash::Deleted>(),
     OperationEntry::new::<users::Befriend>(),
     OperationEntry::new::<user_list::List>(),
     OperationEntry::new::<user_list::Search>(),
+    OperationEntry::new::<user_selection::Select>(),
     OperationEntry::new::<user_list::Show>(),
     OperationEntry::new::<user_count::Count>(),
     OperationEntry::new::<user_export::Export>(),
     OperationEntry::new::<memberships::Rooms>(),
+    OperationEntry::new::<owned_rooms::OwnedRooms>(),
     OperationEntry::new::<memberships::Groups>(),
     OperationEntry::new::<sheet::Export>(),
     OperationEntry::new::<sheet::Import>(),
+    OperationEntry::new::<user_groups::SetGroups>(),
     OperationEntry::new::<profiles::List>(),
     OperationEntry::new::<profiles::Show>(),
     OperationEntry::new::<profiles::Change>(),
@@ -121,6 +139,8 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<groups::CreateGroup>(),
     OperationEntry::new::<groups::Add>(),
     OperationEntry::new::<groups::Remove>(),
+    OperationEntry::new::<group_moves::Move>(),
+    OperationEntry::new::<group_moves::MoveAll>(),
     OperationEntry::new::<groups::Change>(),
     OperationEntry::new::<groups::Delete>(),
     OperationEntry::new::<group_list::List>(),
@@ -148,6 +168,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<welcome::Change>(),
     OperationEntry::new::<trace::Trace>(),
     OperationEntry::new::<reports::List>(),
+    OperationEntry::new::<report_details::Show>(),
     OperationEntry::new::<reports::Dismiss>(),
     OperationEntry::new::<files::List>(),
     OperationEntry::new::<files::Delete>(),
@@ -167,6 +188,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<room_defaults::Show>(),
     OperationEntry::new::<room_defaults::Set>(),
     OperationEntry::new::<history::History>(),
+    OperationEntry::new::<message_lookup::RoomMessage>(),
     OperationEntry::new::<history::Retract>(),
     OperationEntry::new::<history::Clear>(),
     OperationEntry::new::<sending::Post>(),
@@ -248,7 +270,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("device", "List an account's devices, and revoke their access"),
     ("invitation", "Create, list and delete invitations"),
     ("welcome", "Show and change the welcome message for new accounts"),
-    ("report", "List and dismiss users' reports of spam and abuse"),
+    ("report", "List, show and dismiss users' reports of spam and abuse"),
     ("file", "List and delete uploaded files"),
     ("space", "Find the accounts and rooms that use the most storage"),
     ("room", "Create, change, list and delete rooms"),

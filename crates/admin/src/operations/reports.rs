@@ -24,7 +24,13 @@ use crate::{
 
 /// Names a report: `ID@DOMAIN`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReportId(String, BareJid);
+pub struct ReportId(pub(super) String, pub(super) BareJid);
+
+impl ReportId {
+    pub(super) fn not_found(&self) -> ControlError {
+        ControlError::not_found(format!("there is no report {self}; it may already have been dismissed"))
+    }
+}
 
 impl FromStr for ReportId {
     type Err = &'static str;
@@ -90,7 +96,7 @@ pub struct ReportEntry {
     pub more_messages: u64,
 }
 
-fn entry(host: &EntityKey, report: UserReport) -> ReportEntry {
+pub(super) fn entry(host: &EntityKey, report: UserReport) -> ReportEntry {
     let id = ReportId(report.id(), host.jid().clone()).to_string();
     let UserReport { at, reporter, reported, author, reason, comment, messages, more, .. } = report;
     let (reported, resource) = match reported.split_once('/') {
@@ -164,24 +170,29 @@ impl Operation for List {
     }
 
     fn format_output(&self, listing: &Self::Output) -> Vec<String> {
-        let mut lines = Vec::new();
-        for report in &listing.entries {
-            let ReportEntry { id, time, reporter, reported, reason, .. } = report;
-            let resource: String = report.resource.iter().map(|resource| format!("/{resource}")).collect();
-            lines.push(format!("{time}  {reporter} reported {reported}{resource}: {reason}"));
-            lines.push(format!("  id:        {id}"));
-            lines.extend(report.author.iter().map(|author| format!("  author:    {author}")));
-            lines.extend(report.comment.lines().map(|line| format!("  comment:   {line}")));
-            let more = (report.more_messages > 0).then(|| format!("and {} more", report.more_messages));
-            let messages: Vec<String> = report.messages.iter().cloned().chain(more).collect();
-            lines.extend((!messages.is_empty()).then(|| format!("  messages:  {}", messages.join(", "))));
-        }
+        let lines: Vec<String> = listing.entries.iter().flat_map(report_lines).collect();
         if lines.is_empty() { vec!["there are no reports".to_owned()] } else { lines }
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.print_all_cursor_pages(self, |list| &mut list.after)
     }
+}
+
+/// A report as text for people.
+pub(super) fn report_lines(report: &ReportEntry) -> Vec<String> {
+    let ReportEntry { id, time, reporter, reported, reason, .. } = report;
+    let resource: String = report.resource.iter().map(|resource| format!("/{resource}")).collect();
+    let mut lines = vec![
+        format!("{time}  {reporter} reported {reported}{resource}: {reason}"),
+        format!("  id:        {id}"),
+    ];
+    lines.extend(report.author.iter().map(|author| format!("  author:    {author}")));
+    lines.extend(report.comment.lines().map(|line| format!("  comment:   {line}")));
+    let more = (report.more_messages > 0).then(|| format!("and {} more", report.more_messages));
+    let messages: Vec<String> = report.messages.iter().cloned().chain(more).collect();
+    lines.extend((!messages.is_empty()).then(|| format!("  messages:  {}", messages.join(", "))));
+    lines
 }
 
 /// Reports that there are open reports.
@@ -279,12 +290,7 @@ impl Operation for Dismiss {
                 let count = context
                     .run_task(&EntityKey::User(id.1.clone()), AdminCommand::Dismiss(vec![id.0.clone()]))
                     .await?;
-                let missing = || {
-                    ControlError::not_found(format!(
-                        "there is no report {id}; it may already have been dismissed"
-                    ))
-                };
-                count.filter(|count| *count > 0).ok_or_else(missing)?
+                count.filter(|count| *count > 0).ok_or_else(|| id.not_found())?
             }
             _ => return Err(ControlError::refused("specify either a report or an address")),
         };

@@ -1,11 +1,13 @@
 //! `stentor user list`, `search` and `show`: the state of accounts.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_auth::{HashAlgorithm, KnownClient};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{DISABLED, collection};
+use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
 use stentor_entity_core::protocol::accounts::{AccountState, GetAccountState};
 use stentor_runtime::RuntimeHandle;
 use stentor_store::RowOwner;
@@ -13,9 +15,12 @@ use stentor_xmpp::BareJid;
 
 use super::devices::age;
 use super::sessions::{self, SessionEntry, format_sessions};
+use super::user_selection::{check_search_text, matching_members, search_target};
+use super::user_trash::DeletedAccount;
 use crate::cli::{CliError, CliSession, duration, table};
-use crate::inputs::{AccountJid, DomainInput};
-use crate::limits::{SEARCH_CHARS_MAX, SEARCH_RESULTS_MAX};
+use crate::inputs::{AccountJid, DomainInput, GroupJid};
+use crate::limits::SEARCH_RESULTS_MAX;
+use crate::name_index::NameMatches;
 use crate::range::AddressRange;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -85,25 +90,19 @@ impl Operation for List {
         let list = host.map_or(stentor_store::OwnerList::Accounts, |host| {
             stentor_store::OwnerList::AccountsOf(host.into())
         });
-        let after = range
-            .after
-            .as_deref()
-            .map(|address| list.position(RowOwner { kind: b'u', address: address.into() }));
-        let store = administration.store().clone();
-        let limit = range.limit;
-        let index_entries =
-            tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
-        let index_entries =
-            index_entries.map_err(ControlError::unexpected)?.map_err(ControlError::unexpected)?;
-        let owners = index_entries
-            .iter()
-            .map(|index_entry| &index_entry.owner)
-            .filter(|owner| range.contains(&owner.address));
-        let has_more = owners.clone().count() > limit;
-        let owners = owners.take(limit);
-        let accounts: Vec<_> = owners.filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
-        let entries = entries(administration, accounts).await?;
-        Ok(ResultPage::new(entries, has_more))
+        let mut after = range.after.clone();
+        let mut listed = Vec::new();
+        // Deleted accounts are left out, so one page of the index may not fill the page of the list.
+        loop {
+            let (accounts, has_more) = index_page(administration, list.clone(), &range, after).await?;
+            after = accounts.last().map(BareJid::to_string);
+            listed.extend(entries(administration, accounts).await?);
+            if !has_more || after.is_none() || listed.len() >= range.limit {
+                let has_more = has_more || listed.len() > range.limit;
+                listed.truncate(range.limit);
+                return Ok(ResultPage::new(listed, has_more));
+            }
+        }
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
@@ -117,7 +116,28 @@ impl Operation for List {
     }
 }
 
-/// Builds the list entries of these accounts.
+/// The accounts of a range that follow `after`, and whether there are more.
+async fn index_page(
+    administration: &RuntimeHandle,
+    list: stentor_store::OwnerList,
+    range: &AddressRange,
+    after: Option<String>,
+) -> OperationResult<(Vec<BareJid>, bool)> {
+    let after = after.map(|address| list.position(RowOwner { kind: b'u', address: address.as_str().into() }));
+    let store = administration.store().clone();
+    let limit = range.limit;
+    let index_entries =
+        tokio::task::spawn_blocking(move || store.index_entries(&list, after.as_ref(), limit + 1)).await;
+    let index_entries = index_entries.map_err(ControlError::unexpected)?.map_err(ControlError::unexpected)?;
+    let owners = index_entries
+        .iter()
+        .map(|index_entry| &index_entry.owner)
+        .filter(|owner| range.contains(&owner.address));
+    let has_more = owners.clone().count() > limit;
+    Ok((owners.take(limit).filter_map(|owner| BareJid::parse(&owner.address).ok()).collect(), has_more))
+}
+
+/// Builds the list entries of these accounts, except the deleted ones.
 async fn entries(administration: &RuntimeHandle, accounts: Vec<BareJid>) -> OperationResult<Vec<UserEntry>> {
     let sessions = members::count_sessions(administration, &accounts).await;
     // Run all queries concurrently, so that the store can serve many of them with one statement.
@@ -128,18 +148,18 @@ async fn entries(administration: &RuntimeHandle, accounts: Vec<BareJid>) -> Oper
     let reading: Vec<_> = accounts.into_iter().zip(sessions).map(read).collect();
     let mut entries = Vec::with_capacity(reading.len());
     for entry in reading {
-        entries.push(entry.await.map_err(ControlError::unexpected)??);
+        entries.extend(entry.await.map_err(ControlError::unexpected)??);
     }
     Ok(entries)
 }
 
 /// Builds the list entry of an account. `sessions` is its session count, if known. The rest is read from the store,
-/// so that listing does not load any account.
+/// so that listing does not load any account. `None` for a deleted account.
 async fn entry(
     runtime_handle: &RuntimeHandle,
     jid: BareJid,
     sessions: Option<u64>,
-) -> OperationResult<UserEntry> {
+) -> OperationResult<Option<UserEntry>> {
     let state = |key: &str| StoreQuery::Record { collection: collection::STATE, key: key.into() };
     let devices = StoreQuery::Records { collection: collection::CLIENTS, after: None, limit: DEVICES_MAX };
     let query_result = runtime_handle
@@ -152,6 +172,9 @@ async fn entry(
             "the store could not read {jid}; see the server's log for the reason"
         )));
     };
+    if disabled.as_ref().is_some_and(|record| DisabledRecord::recover(&record.value).deletion.is_some()) {
+        return Ok(None);
+    }
     let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
     let logins = devices.iter().filter_map(|device| Some(KnownClient::from_json(&device.value)?.seen));
     let seen = logins.chain(last.and_then(|last| last.get("at")?.as_u64())).max();
@@ -159,14 +182,14 @@ async fn entry(
     let is_sessions_unknown = sessions.is_none();
     let sessions = sessions.unwrap_or_default();
     let seen_seconds = if sessions > 0 { Some(0) } else { seen.map(|seen| now.saturating_sub(seen) / 1_000) };
-    Ok(UserEntry {
+    Ok(Some(UserEntry {
         jid: jid.to_string(),
         name: None,
         sessions,
         is_sessions_unknown,
         is_disabled: disabled.is_some(),
         seen_seconds,
-    })
+    }))
 }
 
 fn user_row(user: &UserEntry) -> Vec<String> {
@@ -191,6 +214,12 @@ pub struct Search {
     /// Find only the accounts of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
+    /// Find only the members of this group. An empty text then finds all of them
+    #[arg(long)]
+    pub group: Option<GroupJid>,
+    /// With a group: the last address of the previous page
+    #[arg(skip)]
+    pub after: Option<AccountJid>,
 }
 
 /// The accounts that a search has found.
@@ -202,6 +231,28 @@ pub struct UserMatches {
     pub is_truncated: bool,
     /// True if the index is still being built, so that accounts may be missing.
     pub is_indexing: bool,
+    /// True if a further page follows. Only a search in a group has pages.
+    #[serde(default)]
+    pub has_more: bool,
+}
+
+impl Search {
+    async fn search_group(
+        &self,
+        context: &AdminContext,
+        group: &BareJid,
+        host: Option<&str>,
+    ) -> OperationResult<NameMatches> {
+        let after = self.after.as_deref();
+        let members = matching_members(context, group, host, &self.text, after, SEARCH_RESULTS_MAX).await?;
+        let is_truncated = members.len() > SEARCH_RESULTS_MAX;
+        let mut accounts = Vec::new();
+        for account in members.into_iter().take(SEARCH_RESULTS_MAX) {
+            let name = context.profile_summary(&account).await?.and_then(|profile| profile.name());
+            accounts.push((account, name));
+        }
+        Ok(NameMatches { accounts, is_truncated, is_indexing: false })
+    }
 }
 
 impl Operation for Search {
@@ -211,23 +262,24 @@ impl Operation for Search {
     type Output = UserMatches;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::filtered(self.host.as_deref().map(String::as_str))
+        search_target(self.host.as_ref(), self.group.as_ref())
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<UserMatches> {
-        if self.text.chars().count() > SEARCH_CHARS_MAX {
-            return Err(ControlError::bad_request(format!(
-                "the search text must be at most {SEARCH_CHARS_MAX} characters long"
-            )));
-        }
+        check_search_text(&self.text)?;
         let host = context.scope(self.host.as_ref(), caller)?;
-        let matches = context.search_names(&self.text, host.as_deref(), SEARCH_RESULTS_MAX).await?;
-        let (accounts, names): (Vec<BareJid>, Vec<Option<String>>) = matches.accounts.into_iter().unzip();
+        let NameMatches { accounts, is_truncated, is_indexing } = match &self.group {
+            Some(group) => self.search_group(context, group, host.as_deref()).await?,
+            None => context.search_names(&self.text, host.as_deref(), SEARCH_RESULTS_MAX).await?,
+        };
+        let mut names: BTreeMap<String, Option<String>> =
+            accounts.iter().map(|(account, name)| (account.to_string(), name.clone())).collect();
+        let accounts = accounts.into_iter().map(|(account, _)| account).collect();
         let mut entries = entries(&context.administration, accounts).await?;
-        for (entry, name) in entries.iter_mut().zip(names) {
-            entry.name = name;
+        for entry in &mut entries {
+            entry.name = names.remove(&entry.jid).flatten();
         }
-        Ok(UserMatches { entries, is_truncated: matches.is_truncated, is_indexing: matches.is_indexing })
+        Ok(UserMatches { entries, is_truncated, is_indexing, has_more: is_truncated && self.group.is_some() })
     }
 
     fn format_output(&self, matches: &UserMatches) -> Vec<String> {
@@ -264,6 +316,9 @@ pub struct UserDetails {
     /// Set if the account is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<DisabledEntry>,
+    /// Set if the account is deleted, and can still be restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<DeletedAccount>,
     /// The SASL mechanisms for which it has credentials, or the kind of its provider.
     pub mechanisms: Vec<String>,
     /// Contacts on its roster.
@@ -304,6 +359,8 @@ impl Operation for Show {
         let sessions =
             sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();
         let disabled = disabled(context, &jid).await?;
+        let deleted =
+            context.pending_deletion(&jid).await?.map(|deletion| DeletedAccount::new(&jid, deletion));
         let credential =
             context.services.credentials.credential(&jid).await.map_err(ControlError::unexpected)?;
         let mechanisms = match context.providers.for_domain(jid.domain()) {
@@ -313,6 +370,7 @@ impl Operation for Show {
         Ok(UserDetails {
             jid: jid.to_string(),
             disabled,
+            deleted,
             mechanisms,
             contacts,
             offline_messages: waiting,
@@ -331,6 +389,12 @@ impl Operation for Show {
         if let Some(disabled) = &user.disabled {
             let why = disabled.reason.iter().map(|reason| format!(": {reason}")).collect::<String>();
             lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
+        }
+        if let Some(deleted) = &user.deleted {
+            lines.push(format!(
+                "deleted:           {}; it can be restored until {}",
+                deleted.time, deleted.expires
+            ));
         }
         if !user.sessions.is_empty() {
             lines.extend(format_sessions(&user.sessions).into_iter().map(|line| format!("  {line}")));

@@ -12,6 +12,7 @@ use stentor_runtime::PasswordOrigin;
 use stentor_runtime::limits::COMMAND_TIMEOUT;
 use stentor_xmpp::BareJid;
 
+use super::owned_rooms;
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, PasswordInput};
 use crate::last_administrator::AffectedAccounts;
@@ -53,6 +54,12 @@ impl Operation for Add {
         // An address may follow RFC 6122, but the name of an account must follow RFC 7622.
         if let Some(Err(why)) = jid.local().map(stentor_xmpp::prepare_localpart) {
             return Err(ControlError::refused(format!("{jid}: {why}")));
+        }
+        if context.pending_deletion(&jid).await?.is_some() {
+            return Err(ControlError::conflict(format!(
+                "{jid} belongs to a deleted account that can still be restored; restore or erase that account, or \
+                 choose another username"
+            )));
         }
         if password.is_missing() {
             let message = format!(
@@ -260,6 +267,8 @@ impl Operation for Remove {
         if self.room_messages {
             super::room_purge::remove_room_messages(context, caller, jid).await?;
         }
+        let warnings = owned_rooms::warnings(context, caller, std::slice::from_ref(jid)).await;
+        let done = Ok(Done { done: true, warnings });
         let key = EntityKey::User(self.jid.0.clone());
         let mut command = EntityCommand::RemoveAccount;
         let mut is_in_flight = false;
@@ -267,21 +276,34 @@ impl Operation for Remove {
             let begun = Instant::now();
             match context.administration.request(key.clone(), command).await {
                 None if begun.elapsed() >= COMMAND_TIMEOUT => is_in_flight = true,
-                Some(CommandReply::NotFound) if is_in_flight => return Done::OK,
+                Some(CommandReply::NotFound) if is_in_flight => return done,
                 Some(CommandReply::Account { .. }) => {
                     return Err(ControlError::conflict(format!(
                         "the account {jid} still exists: it was not removed, or somebody has \
                              created it again. Check the account before you retry"
                     )));
                 }
-                reply => return check_reply(&key, reply).and(Done::OK),
+                reply => return check_reply(&key, reply).and(done),
             }
             command = EntityCommand::Describe;
         }
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the account is removed".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        let mut lines = vec!["the account is removed".to_owned()];
+        lines.extend(done.warnings.iter().cloned());
+        lines
+    }
+
+    /// The control socket responds in a released format, which has no warnings. So the command asks for the rooms itself.
+    /// A server of an earlier release cannot tell them, and must still remove the account.
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        let owned = cli_session.call(&owned_rooms::OwnedRooms { accounts: vec![self.jid.clone()] });
+        cli_session.call_and_print(&self)?;
+        for room in owned.map(|owned| owned.rooms).unwrap_or_default() {
+            cli_session.output.print_warning(&owned_rooms::warning(&room), None);
+        }
+        Ok(())
     }
 }
 

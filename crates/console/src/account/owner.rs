@@ -10,7 +10,7 @@ use stentor_admin::operations::devices::{self, DeviceEntry};
 use stentor_admin::operations::invitations::{self, InvitationDetails};
 use stentor_admin::operations::profiles::{self, AccountProfile};
 use stentor_admin::operations::user_export::{self, AccountExport};
-use stentor_admin::operations::{invitation_list, users};
+use stentor_admin::operations::{invitation_list, user_trash, users};
 use stentor_admin::{AdminContext, Caller, Operation, OperationResult, PasswordOrigin, SelfRemovalError, qr};
 use stentor_http::{PageLanguage, PageLayout};
 
@@ -48,6 +48,8 @@ struct AccountOverview<'a> {
     length_min: Option<usize>,
     /// The id of the message that says why the user may not delete the account.
     deletion_refusal: Option<&'static str>,
+    /// The days for which a deletion can be undone.
+    undo_delete_days: u64,
 }
 
 /// The notice at the top of the page.
@@ -65,6 +67,15 @@ impl AccountOverview<'_> {
     /// Returns a localised message, with the minimum password length filled in.
     fn text(&self, id: &str) -> String {
         self.words.format(id, &self.length_min.unwrap_or_default().to_string())
+    }
+
+    /// The text that says what a deletion does.
+    fn deletion_hint(&self) -> String {
+        if self.undo_delete_days == 0 {
+            return self.words.text("account-delete-hint");
+        }
+        let time = AdminContext::timestamp(AdminContext::now() + self.undo_delete_days * 86_400_000);
+        self.words.format("account-delete-later-hint", time.get(..10).unwrap_or_default())
     }
 
     fn seen(&self, device: &DeviceEntry) -> String {
@@ -133,6 +144,7 @@ impl<'a> AccountOwnerRequest<'a> {
             invitations: self.invitations().await?,
             length_min: self.length_min(),
             deletion_refusal: self.deletion_refusal().await?,
+            undo_delete_days: self.context.undo_delete_days(),
         };
         Ok(page(self.layout, status, &overview))
     }
@@ -203,7 +215,11 @@ impl<'a> AccountOwnerRequest<'a> {
                 if let Some(refusal) = self.deletion_refusal().await? {
                     return Ok(Err(refusal));
                 }
-                self.call(users::Remove { jid, force: false, room_messages: false }).await?;
+                if self.context.undo_delete_days() > 0 {
+                    self.call(user_trash::Trash { accounts: vec![jid], force: false }).await?;
+                } else {
+                    self.call(users::Remove { jid, force: false, room_messages: false }).await?;
+                }
                 let page =
                     self.layout.page(StatusCode::OK, &self.layout.language.text("account-deleted"), "");
                 return Ok(Ok(with_login(page, "")));

@@ -43,7 +43,20 @@ function searchWhileTyping(form) {
     timer = setTimeout(search, TYPING_MS);
   });
   // The heading and the buttons depend on the domain too.
-  form.querySelector("select")?.addEventListener("change", () => form.submit());
+  form.querySelectorAll("select").forEach((menu) => menu.addEventListener("change", () => {
+    // A group belongs to one domain.
+    if (menu.name === "domain" && form.elements.group) form.elements.group.value = "";
+    form.submit();
+  }));
+}
+
+// Keeps the box for all accounts and the boxes of the rows in agreement. A search replaces them, so the document listens.
+function followSelection({ target }) {
+  const form = target.closest("[data-selection]");
+  if (!form) return;
+  const all = form.elements._all;
+  if (target === all) form.querySelectorAll("[name=_account]").forEach((box) => { box.checked = all.checked; });
+  else all.checked = false;
 }
 
 // Lists the people whose name or address has the text that is being typed. In a text area, that is the last line.
@@ -140,6 +153,7 @@ const each = (selector, action) => document.querySelectorAll(selector).forEach((
 each("nav [aria-current]", (link) => { link.parentElement.scrollLeft = link.offsetLeft - link.offsetWidth; });
 each("[data-live]", (live) => setTimeout(refresh, REFRESH_MS, live));
 each("form[role=search]", searchWhileTyping);
+document.addEventListener("change", followSelection);
 each("[data-people]", suggestPeople);
 each("time[datetime]", showLocalTime);
 each("[data-all]", offerAll);

@@ -3,21 +3,24 @@
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::operations::contacts::{self, AddressEntry};
 use stentor_admin::operations::user_list::{self, UserDetails};
+use stentor_admin::operations::user_trash::{self, DeletedAccount};
 use stentor_admin::operations::{
     administrators, archives, ban, devices, files, invitations, memberships, nodes, password_reset, profiles,
     push, sessions, sheet, trace, user_export, users,
 };
-use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage};
+use stentor_admin::operations::{group_moves, user_groups, user_onboarding};
+use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
-use super::{ACCOUNTS, GROUPS, rooms};
+use super::{ACCOUNTS, GROUPS, account_list, deleted_accounts, rooms};
 use crate::export::export_url;
-use crate::humanize::{ago, duration, number, sentence};
+use crate::humanize::{ago, duration, number, sentence, time};
+use crate::inputs::first_group_entries;
 use crate::limits::PAGE_ROWS;
-use crate::people::{self, with_people};
-use crate::request::{ConsoleRequest, parse_optional, parse_required};
+use crate::people;
+use crate::request::{ConsoleRequest, parse_required};
+use crate::selection::{CHOSEN_FIELD, one_account};
 use crate::view::{
-    ButtonCard, ConsolePage, NoticeBox, PageLink, PropertyCard, SearchForm, StatusTone, TableCard, TableCell,
-    address,
+    ButtonCard, ConsolePage, NoticeBox, PageLink, PropertyCard, StatusTone, TableCard, TableCell, address,
 };
 
 /// An address that leads to its account's page.
@@ -25,66 +28,9 @@ pub(crate) fn link(jid: &str) -> TableCell {
     TableCell::link(jid, address(ACCOUNTS, &[("show", jid)])).with_account(jid)
 }
 
-/// True if the person can search by any part of a name. Otherwise only the beginning of an address is found.
-fn can_search_names(request: &ConsoleRequest) -> bool {
-    request.is_available(&user_list::Search::METADATA)
-}
-
-/// The accounts that match the search text, or a page of all.
-async fn results(request: &ConsoleRequest, text: &str, host: &str) -> OperationResult<TableCard> {
-    let host = parse_optional("host", host)?;
-    let mut table = TableCard {
-        is_result: true,
-        ..TableCard::new("", &["Account", "State", "Sessions", "Last seen"], "")
-    };
-    let entries = if !text.is_empty() && can_search_names(request) {
-        let matches = request.call(&user_list::Search { text: text.to_owned(), host }).await?;
-        table.empty = format!("No name or address contains “{text}”.");
-        if matches.is_indexing {
-            table.remark =
-                "Names are still being indexed, so people may be missing. Search again in a moment."
-                    .to_owned();
-        } else if matches.is_truncated {
-            table.remark = "More people may match. Type more of the name.".to_owned();
-        }
-        matches.entries
-    } else {
-        let input = user_list::List {
-            after: parse_optional("after", request.parameter("after"))?,
-            host,
-            prefix: parse_optional("prefix", text)?,
-            limit: Some(PAGE_ROWS as u16),
-        };
-        let ResultPage { entries, has_more, .. } = request.call(&input).await?;
-        table.empty = match text {
-            "" => "There are no accounts yet.".to_owned(),
-            _ => format!("No address begins with “{text}”."),
-        };
-        let last = if has_more { entries.last() } else { None };
-        table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
-        entries
-    };
-    for user in &entries {
-        let sessions = if user.is_sessions_unknown { "unknown".to_owned() } else { number(user.sessions) };
-        let seen = user.seen_seconds.map_or("never".to_owned(), ago);
-        table.add(
-            vec![
-                link(&user.jid),
-                state(user.is_disabled, user.sessions > 0),
-                TableCell::text(sessions),
-                TableCell::text(seen),
-            ],
-            [],
-        );
-    }
-    with_people(request, table).await
-}
-
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let text = request.parameter("q");
     let host = request.parameter("domain");
     request.caller.require_role(&user_list::List::METADATA)?;
-    let table = results(request, text, host).await?;
     let mut page = ConsolePage::new(
         ACCOUNTS,
         if host.is_empty() { "Accounts".to_owned() } else { format!("Accounts of {host}") },
@@ -92,26 +38,19 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     page.set_actions([
         Some(PageLink::new("Export CSV", export_url(&user_list::List::METADATA, &[("host", host)]))),
         request.action("Import CSV", &sheet::Import::METADATA, &[("host", host)]),
-        request.action("Create an account", &users::Add::METADATA, &[("_domain", host)]),
+        request.action("Create an account", &user_onboarding::Onboard::METADATA, &[("host", host)]),
         request
             .action("Invite somebody", &invitations::Invite::METADATA, &[("host", host)])
             .map(PageLink::main),
     ]);
-    let mut domains = request.domains().await;
-    if domains.len() > 1 {
-        domains.insert(0, String::new());
-    }
-    page.add(SearchForm {
-        text: text.to_owned(),
-        domain: host.to_owned(),
-        domains,
-        hint: if can_search_names(request) { "Name or address" } else { "Address begins with…" },
-    });
-    page.add(table);
+    let moves = request.action("Move whole groups", &group_moves::MoveAll::METADATA, &[("_domain", host)]);
+    let deleted = deleted_accounts::link(request, host).await?;
+    page.actions.splice(0..0, moves.into_iter().chain(deleted));
+    account_list::add(&mut page, request).await?;
     Ok(page)
 }
 
-fn state(is_disabled: bool, is_online: bool) -> TableCell {
+pub(super) fn state(is_disabled: bool, is_online: bool) -> TableCell {
     match (is_disabled, is_online) {
         (true, _) => TableCell::badge("Disabled", StatusTone::Bad),
         (false, true) => TableCell::badge("Online", StatusTone::Good),
@@ -129,7 +68,6 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
         let is_allowed = may_change || metadata.effect == OperationEffect::Reads;
         if is_allowed { request.action(label, metadata, &[("jid", jid)]) } else { None }
     };
-    let is_disabled = user.disabled.is_some();
     let mut page = ConsolePage::new(ACCOUNTS, jid);
     if let Some(profile) = people::profiles(request, &[jid]).await?.get(jid) {
         page.avatar = Some(people::avatar(profile));
@@ -139,35 +77,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
         }
     }
     page.back = Some(PageLink::new("Accounts", ACCOUNTS));
-    page.state = Some(state(is_disabled, !user.sessions.is_empty()));
-    page.set_actions([
-        if is_disabled {
-            None
-        } else {
-            action("Reset the password", &password_reset::Reset::METADATA).map(PageLink::main)
-        },
-        if is_disabled {
-            action("Enable", &users::Enable::METADATA)
-        } else {
-            action("Disable", &users::Disable::METADATA)
-        },
-        action("Ban", &ban::Ban::METADATA),
-        if may_change {
-            request.action("Delete", &users::Remove::METADATA, &[("jid", jid), ("_next", ACCOUNTS)])
-        } else {
-            None
-        },
-    ]);
-    if let Some(disabled) = &user.disabled {
-        let reason = disabled
-            .reason
-            .as_deref()
-            .map(|reason| format!("Reason: {}", sentence(reason)))
-            .unwrap_or_default();
-        page.add(NoticeBox {
-            lead: format!("Disabled {}.", ago(disabled.age_seconds)),
-            ..NoticeBox::new(StatusTone::Bad, reason)
-        });
+    if let Some(deleted) = &user.deleted {
+        add_deletion(&mut page, request, deleted, may_change);
+    } else {
+        add_access(&mut page, request, &user, may_change);
     }
     let mut facts = Vec::new();
     if let Some(role) = role_cell(request, jid).await {
@@ -191,10 +104,19 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     page.add(ButtonCard { title: "Data", actions: data.into_iter().flatten().collect() });
     page.add(sessions(request, &user, may_change));
     page.add(devices(request, &account, may_change).await?);
-    let group = |group: &str| TableCell::link(group, address(GROUPS, &[("show", group)]));
     if let Ok(list) = request.call(&memberships::Groups { jid: account.clone(), after: None }).await {
         let show_all = action("Show all", &memberships::Groups::METADATA);
-        page.add(membership_table("Groups", &list.entries, group, show_all));
+        let mut table = membership_table("Groups", &list.entries, group_link, show_all);
+        name_groups(request, account.domain(), &mut table).await?;
+        if may_change && user.deleted.is_none() {
+            let values = [("jid", jid), (CHOSEN_FIELD, "yes")];
+            table.pages.extend(request.action(
+                "Change the groups",
+                &user_groups::SetGroups::METADATA,
+                &values,
+            ));
+        }
+        page.add(table);
     }
     if let Ok(list) = request.call(&memberships::Rooms { jid: account, after: None }).await {
         let show_all = action("Show all", &memberships::Rooms::METADATA);
@@ -210,6 +132,90 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     ];
     page.add(ButtonCard { title: "More", actions: more.into_iter().flatten().collect() });
     Ok(page)
+}
+
+/// Adds the state of an account that is not deleted, and the buttons that change it.
+fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetails, may_change: bool) {
+    let jid = user.jid.as_str();
+    let is_disabled = user.disabled.is_some();
+    page.state = Some(state(is_disabled, !user.sessions.is_empty()));
+    if let Some(disabled) = &user.disabled {
+        let reason = disabled
+            .reason
+            .as_deref()
+            .map(|reason| format!("Reason: {}", sentence(reason)))
+            .unwrap_or_default();
+        page.add(NoticeBox {
+            lead: format!("Disabled {}.", ago(disabled.age_seconds)),
+            ..NoticeBox::new(StatusTone::Bad, reason)
+        });
+    }
+    if !may_change {
+        return;
+    }
+    let action = |label: &str, metadata: &OperationMetadata| request.action(label, metadata, &[("jid", jid)]);
+    let (reset, switch) = if is_disabled {
+        (None, action("Enable", &users::Enable::METADATA))
+    } else {
+        (
+            action("Reset the password", &password_reset::Reset::METADATA),
+            action("Disable", &users::Disable::METADATA),
+        )
+    };
+    let delete = if request.undo_delete_days() > 0 {
+        request.action(
+            "Delete",
+            &user_trash::Trash::METADATA,
+            &[&one_account(jid)[..], &[("_next", ACCOUNTS)]].concat(),
+        )
+    } else {
+        request.action(
+            "Delete",
+            &users::Remove::METADATA,
+            &[("jid", jid), (CHOSEN_FIELD, "yes"), ("_next", ACCOUNTS)],
+        )
+    };
+    page.set_actions([reset.map(PageLink::main), switch, action("Ban", &ban::Ban::METADATA), delete]);
+}
+
+/// Adds the state of a deleted account, and the buttons that restore or erase it.
+fn add_deletion(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    deleted: &DeletedAccount,
+    may_change: bool,
+) {
+    page.state = Some(TableCell::badge("Deleted", StatusTone::Bad));
+    let text =
+        format!("It can be restored until {}. Then it is erased with all its data.", time(&deleted.expires));
+    page.add(NoticeBox {
+        lead: "This account is deleted.".to_owned(),
+        ..NoticeBox::new(StatusTone::Bad, text)
+    });
+    if may_change {
+        let erase = [("jid", deleted.jid.as_str()), (CHOSEN_FIELD, "yes"), ("_next", ACCOUNTS)];
+        page.set_actions([
+            request
+                .action("Restore", &user_trash::Restore::METADATA, &one_account(&deleted.jid))
+                .map(PageLink::main),
+            request.action("Erase now", &users::Remove::METADATA, &erase),
+        ]);
+    }
+}
+
+fn group_link(group: &str) -> TableCell {
+    TableCell::link(group, address(GROUPS, &[("show", group)]))
+}
+
+/// Replaces the addresses in a table of groups by the groups' names.
+async fn name_groups(request: &ConsoleRequest, domain: &str, table: &mut TableCard) -> OperationResult<()> {
+    let (groups, _) = first_group_entries(request, domain).await?;
+    for cell in table.rows.iter_mut().flat_map(|row| &mut row.cells) {
+        if let Some(group) = groups.iter().find(|entry| entry.group == cell.text) {
+            cell.note = std::mem::replace(&mut cell.text, group.name.clone());
+        }
+    }
+    Ok(())
 }
 
 /// The role of an account. `None` if it is not known, for example because the person may not list roles.

@@ -1,16 +1,18 @@
 //! The pages that are written by hand, and their menu.
 
 mod access;
+mod account_list;
 pub(crate) mod accounts;
 mod activity;
 mod backups;
+mod deleted_accounts;
 mod domains;
 mod groups;
 mod integrations;
 pub(crate) mod joining;
-mod moderation;
 mod operations;
 mod overview;
+pub(crate) mod reports;
 pub(crate) mod rooms;
 mod scripts;
 mod servers;
@@ -24,6 +26,7 @@ use crate::view::ConsolePage;
 
 const HOME: &str = "/console/";
 const ACCOUNTS: &str = "/console/accounts";
+const DELETED_ACCOUNTS: &str = "/console/deleted";
 const GROUPS: &str = "/console/groups";
 const ROOMS: &str = "/console/rooms";
 const INVITATIONS: &str = "/console/invitations";
@@ -214,6 +217,9 @@ pub(crate) fn visible_menu(request: &ConsoleRequest) -> Vec<(&'static str, Vec<&
 /// The menu's entry to which an address belongs.
 pub(crate) fn section_of(address: &str) -> &'static str {
     let path = address.split('?').next().unwrap_or_default();
+    if path == DELETED_ACCOUNTS {
+        return ACCOUNTS;
+    }
     menu_entries().map(|entry| entry.path).find(|section| *section == path).unwrap_or_default()
 }
 
@@ -223,13 +229,15 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (HOME, _) if request.caller.domain.is_none() => overview::page(request).await,
         (HOME | ACCOUNTS, "") => accounts::list(request).await,
         (ACCOUNTS, account) => accounts::detail_page(request, account).await,
+        (DELETED_ACCOUNTS, _) => deleted_accounts::list(request).await,
         (GROUPS, "") => groups::list(request).await,
         (GROUPS, group) => groups::detail_page(request, group).await,
         (ROOMS, "") => rooms::list(request).await,
         (ROOMS, room) => rooms::detail_page(request, room).await,
         (INVITATIONS, _) => joining::invitation_list(request).await,
         (SPREADSHEET, _) => Ok(joining::spreadsheet(request).await),
-        (REPORTS, _) => moderation::reports(request).await,
+        (REPORTS, "") => reports::list(request).await,
+        (REPORTS, id) => reports::detail_page(request, id).await,
         (SESSIONS, _) => usage::sessions(request).await,
         (SPACE, _) => usage::space(request).await,
         (BACKUPS, _) => backups::page(request).await,

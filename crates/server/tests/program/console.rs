@@ -29,6 +29,7 @@ fn each_page_needs_a_login_and_its_role() {
         ("rooms?domain=example.org", [200, 403]),
         ("invitations?domain=example.org", [200, 403]),
         ("reports?domain=example.org", [403, 403]),
+        ("deleted?domain=example.org", [403, 403]),
         ("domains", [200, 200]),
         ("servers", [200, 403]),
         ("sessions", [200, 200]),
@@ -430,8 +431,13 @@ fn report_about_a_domain_offers_no_ban_of_an_account() {
     }
     let login = console.log_in_by_link("");
     let reports = || console.get(&login, "reports").body;
-    wait_for("both reports", || reports().matches("do/report.dismiss").count() == 2);
-    let page = reports();
+    wait_for("both reports", || reports().matches(">Review<").count() == 2);
+    let ids = console.server.run_json(&["report", "list"]);
+    let details = |report: &serde_json::Value| {
+        console.get(&login, &format!("reports?show={}", report["id"].as_str().unwrap())).body
+    };
+    let page: String = ids.as_array().unwrap().iter().map(details).collect();
+    assert_eq!(page.matches("do/report.dismiss").count(), 2, "{page}");
     assert!(page.contains("do/user.ban?jid=bot"), "{page}");
     assert!(!page.contains("do/user.ban?jid=anna.chen"), "{page}");
     drop(juliet);

@@ -92,6 +92,7 @@ account-data-hint = ملف واحد يضم ملفك الشخصي وجهات ات
 account-export = نزّل بياناتك
 account-delete = احذف الحساب
 account-delete-hint = سيحذف هذا جهات اتصالك ورسائلك وملفاتك. لا يمكن التراجع عنه.
+account-delete-later-hint = لن تتمكن من تسجيل الدخول بعد ذلك. يمكن للمسؤول استعادة الحساب حتى { $date }. بعد ذلك تُمحى جهات اتصالك ورسائلك وملفاتك.
 account-delete-forbidden = لا يمكن حذف هذا الحساب إلا من قِبل المسؤول.
 account-delete-role = لهذا الحساب دور إداري. اطلب إزالة الدور أولًا.
 account-deleted = حُذف حسابك

@@ -92,6 +92,7 @@ account-data-hint = Eine Datei enthält Ihr Profil, Ihre Kontakte und Ihre Nachr
 account-export = Daten herunterladen
 account-delete = Konto löschen
 account-delete-hint = Das löscht Ihre Kontakte, Nachrichten und Dateien. Es lässt sich nicht rückgängig machen.
+account-delete-later-hint = Sie können sich dann nicht mehr anmelden. Ein Administrator kann das Konto bis zum { $date } wiederherstellen. Danach werden Ihre Kontakte, Nachrichten und Dateien endgültig gelöscht.
 account-delete-forbidden = Nur ein Administrator kann dieses Konto löschen.
 account-delete-role = Dieses Konto hat eine Verwaltungsrolle. Lassen Sie die Rolle zuerst entfernen.
 account-deleted = Ihr Konto ist gelöscht

@@ -104,6 +104,7 @@ account-data-hint = One file has your profile, your contacts and your messages. 
 account-export = Download your data
 account-delete = Delete the account
 account-delete-hint = This deletes your contacts, messages and files. It cannot be undone.
+account-delete-later-hint = You can no longer log in. An administrator can restore the account until { $date }. After that, your contacts, messages and files are erased.
 account-delete-forbidden = Only an administrator can delete this account.
 account-delete-role = This account has an administrative role. Have the role removed first.
 account-deleted = Your account is deleted

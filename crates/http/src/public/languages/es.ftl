@@ -92,6 +92,7 @@ account-data-hint = Un solo archivo contiene tu perfil, tus contactos y tus mens
 account-export = Descargar tus datos
 account-delete = Eliminar la cuenta
 account-delete-hint = Se eliminan tus contactos, mensajes y archivos. No se puede deshacer.
+account-delete-later-hint = Ya no podrás iniciar sesión. Un administrador puede restaurar la cuenta hasta el { $date }. Después se borran tus contactos, mensajes y archivos.
 account-delete-forbidden = Solo un administrador puede eliminar esta cuenta.
 account-delete-role = Esta cuenta tiene un rol de administración. Pide primero que se le quite el rol.
 account-deleted = Tu cuenta se ha eliminado

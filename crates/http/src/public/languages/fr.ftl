@@ -92,6 +92,7 @@ account-data-hint = Un seul fichier contient votre profil, vos contacts et vos m
 account-export = Télécharger vos données
 account-delete = Supprimer le compte
 account-delete-hint = Vos contacts, messages et fichiers seront supprimés. Cette action est irréversible.
+account-delete-later-hint = Vous ne pourrez plus vous connecter. Un administrateur peut restaurer le compte jusqu’au { $date }. Ensuite, vos contacts, messages et fichiers seront effacés.
 account-delete-forbidden = Seul un administrateur peut supprimer ce compte.
 account-delete-role = Ce compte a un rôle d’administration. Faites d’abord retirer ce rôle.
 account-deleted = Votre compte est supprimé

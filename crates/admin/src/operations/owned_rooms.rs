@@ -1,0 +1,146 @@
+//! `stentor user owned-rooms`: the rooms that would have no owner without some accounts.
+
+use std::collections::{BTreeSet, HashSet};
+
+use clap::Args;
+use futures_util::future::try_join_all;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery, StoredRecord};
+use stentor_entity_core::protocol::accounts::ListAccountRooms;
+use stentor_entity_core::room_model::collection::AFFILIATIONS;
+use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, affiliation_query};
+use stentor_entity_core::state::stored::{self, ROWS_MAX};
+use stentor_xmpp::BareJid;
+
+use super::user_batches::accounts_target;
+use crate::inputs::AccountJid;
+use crate::limits::CONCURRENT_ACCOUNT_CHANGES_MAX;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlErrorKind, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
+
+/// List the rooms that have no other owner than these accounts
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OwnedRooms {
+    /// The accounts
+    #[arg(required = true)]
+    pub accounts: Vec<AccountJid>,
+}
+
+/// The rooms that some accounts own alone.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct OwnedRoomList {
+    /// The addresses of the rooms.
+    pub rooms: Vec<String>,
+}
+
+impl Operation for OwnedRooms {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.owned-rooms", AdminRole::Moderate, OperationEffect::Reads)
+            .long_running()
+            .large_input();
+    type Output = OwnedRoomList;
+
+    fn target(&self) -> OperationTarget {
+        accounts_target(&self.accounts)
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<OwnedRoomList> {
+        Ok(OwnedRoomList { rooms: find(context, caller, &self.accounts).await? })
+    }
+
+    fn format_output(&self, list: &OwnedRoomList) -> Vec<String> {
+        list.rooms.clone()
+    }
+}
+
+/// The warning about a room whose only owner is deleted.
+pub(super) fn warning(room: &str) -> String {
+    format!("the room {room} has lost its only owner; give it another")
+}
+
+/// The warnings for the deletion of these accounts. An account that does not respond can still be deleted.
+pub(super) async fn warnings(
+    context: &AdminContext,
+    caller: &Caller,
+    accounts: &[AccountJid],
+) -> Vec<String> {
+    match find(context, caller, accounts).await {
+        Ok(rooms) => rooms.iter().map(|room| warning(room)).collect(),
+        Err(error) => vec![format!("it is not known whether a room has lost its only owner: {error}")],
+    }
+}
+
+async fn find(
+    context: &AdminContext,
+    caller: &Caller,
+    accounts: &[AccountJid],
+) -> OperationResult<Vec<String>> {
+    let mut owned = BTreeSet::new();
+    for batch in accounts.chunks(CONCURRENT_ACCOUNT_CHANGES_MAX) {
+        let rooms = try_join_all(batch.iter().map(|account| rooms_owned_by(context, account))).await?;
+        owned.extend(rooms.into_iter().flatten());
+    }
+    let leaving: HashSet<&str> = accounts.iter().map(|account| account.as_str()).collect();
+    let mut rooms = Vec::new();
+    for room in owned {
+        // A limited caller must not learn of another tenant's rooms.
+        let is_visible = caller.domain.is_none() || context.host_of(room.domain()) == caller.domain;
+        if is_visible && !has_other_owner(context, &room, &leaving).await? {
+            rooms.push(room.to_string());
+        }
+    }
+    Ok(rooms)
+}
+
+async fn rooms_owned_by(context: &AdminContext, account: &BareJid) -> OperationResult<Vec<BareJid>> {
+    let mut owned = Vec::new();
+    let mut after = None;
+    loop {
+        let page = match context.send_request(account, ListAccountRooms { after }).await {
+            Err(error) if error.kind == ControlErrorKind::NotFound => return Ok(owned),
+            page => page?,
+        };
+        for address in page.addresses {
+            let Ok(room) = BareJid::parse(&address) else { continue };
+            let results =
+                context.read(EntityKey::Room(room.clone()), vec![affiliation_query(account)]).await?;
+            if matches!(&results[..], [QueryResult::Record(Some(record))] if is_owner(record)) {
+                owned.push(room);
+            }
+        }
+        after = page.next;
+        if after.is_none() {
+            return Ok(owned);
+        }
+    }
+}
+
+/// True if the room has an owner who is neither leaving nor deleted.
+async fn has_other_owner(
+    context: &AdminContext,
+    room: &BareJid,
+    leaving: &HashSet<&str>,
+) -> OperationResult<bool> {
+    let all = StoreQuery::Records { collection: AFFILIATIONS, after: None, limit: ROWS_MAX };
+    let results = context.read(EntityKey::Room(room.clone()), vec![all]).await?;
+    let [QueryResult::Records(records)] = &results[..] else { return Ok(false) };
+    for record in records {
+        if is_owner(record)
+            && !leaving.contains(&*record.key)
+            && let Ok(owner) = BareJid::parse(&record.key)
+            && context.pending_deletion(&owner).await?.is_none()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn is_owner(record: &StoredRecord) -> bool {
+    stored::decode::<AffiliationRecord>(&record.value)
+        .is_some_and(|record| record.affiliation == RoomAffiliation::Owner)
+}

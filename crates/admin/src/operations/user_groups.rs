@@ -1,0 +1,151 @@
+//! `stentor user set-groups`, and the changes of groups that begin with an account.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, StoredGroup};
+use stentor_entity_core::protocol::accounts::ListAccountGroups;
+use stentor_xmpp::BareJid;
+use tokio::time::sleep;
+
+use crate::audit::list_addresses;
+use crate::groups::source_conflict_error;
+use crate::inputs::{AccountJid, GroupJid};
+use crate::limits::{GROUP_UPDATE_POLL_INTERVAL, GROUP_UPDATE_TIMEOUT};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
+};
+
+/// Change an account's groups
+///
+/// The account joins the chosen groups, and leaves its others. It stays in the groups of an LDAP directory.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetGroups {
+    /// The account's address
+    pub jid: AccountJid,
+    /// All groups in which the account is to be
+    pub groups: Vec<GroupJid>,
+}
+
+impl Operation for SetGroups {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.set-groups", AdminRole::Administer, OperationEffect::Changes);
+    type Output = Done;
+
+    fn target(&self) -> OperationTarget {
+        let groups: Vec<&str> = self.groups.iter().map(|group| group.as_str()).collect();
+        let detail = if groups.is_empty() { "no group".to_owned() } else { list_addresses(&groups) };
+        OperationTarget::account(&self.jid).detail(detail)
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        let current = groups_of(context, &self.jid).await?;
+        let wanted: BTreeSet<BareJid> = self.groups.into_iter().map(|group| group.0).collect();
+        let joining: Vec<BareJid> = wanted.difference(&current).cloned().collect();
+        for group in &joining {
+            editable_group(context, group, self.jid.domain()).await?;
+        }
+        // The account joins first, so that it is never outside all groups that restrict it.
+        let warnings = join(context, &self.jid, &joining).await?;
+        let mut left = Vec::new();
+        for group in current.difference(&wanted) {
+            if existing_group(context, group).await?.is_some_and(|stored| !stored.head.is_directory) {
+                let local = self.jid.local().unwrap_or_default().to_owned();
+                context.change_group(group, false, GroupEdit::Remove(vec![local])).await?;
+                left.push(group.clone());
+            }
+        }
+        wait_for_groups(context, &self.jid, &joining, &left).await?;
+        Ok(Done { done: true, warnings })
+    }
+
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        let mut lines = vec!["the groups are changed".to_owned()];
+        lines.extend(done.warnings.iter().cloned());
+        lines
+    }
+}
+
+/// The groups of which an account knows.
+pub(super) async fn groups_of(
+    context: &AdminContext,
+    account: &BareJid,
+) -> OperationResult<BTreeSet<BareJid>> {
+    let list = context.send_request(account, ListAccountGroups {}).await?;
+    Ok(list.addresses.iter().filter_map(|address| BareJid::parse(address).ok()).collect())
+}
+
+/// A group's records. `None` if there is no such group.
+pub(super) async fn existing_group(
+    context: &AdminContext,
+    group: &BareJid,
+) -> OperationResult<Option<StoredGroup>> {
+    match context.group(group).await {
+        Err(error) if error.kind == ControlErrorKind::NotFound => Ok(None),
+        stored => stored.map(Some),
+    }
+}
+
+/// The records of a group that accounts of `domain` can be added to and removed from.
+pub(super) async fn editable_group(
+    context: &AdminContext,
+    group: &BareJid,
+    domain: &str,
+) -> OperationResult<StoredGroup> {
+    if group.domain() != domain {
+        return Err(ControlError::refused(format!(
+            "the group {group} cannot contain accounts of {domain}; choose a group of that domain"
+        )));
+    }
+    let stored = context.group(group).await?;
+    if stored.head.is_directory {
+        return Err(source_conflict_error(group, false));
+    }
+    Ok(stored)
+}
+
+/// Adds an account to these groups, and returns the warnings about their sizes.
+pub(super) async fn join(
+    context: &AdminContext,
+    account: &BareJid,
+    groups: &[BareJid],
+) -> OperationResult<Vec<String>> {
+    let mut warnings = Vec::new();
+    for group in groups {
+        let members = context.resolve_members(group, &[account]).await?.into_iter().flatten().collect();
+        let size = context.change_group(group, false, GroupEdit::Add(members)).await?;
+        warnings.extend(size_warning(group, size));
+    }
+    Ok(warnings)
+}
+
+/// The warning for a group that is too large for shared contacts.
+pub(super) fn size_warning(group: &BareJid, size: usize) -> Option<String> {
+    (size > CONTACTS_MAX).then(|| {
+        format!("{group} has more than {CONTACTS_MAX} members, so they are not on each other's contact lists")
+    })
+}
+
+/// Waits a moment until an account knows of these changes, so that the next request sees them.
+pub(super) async fn wait_for_groups(
+    context: &AdminContext,
+    account: &BareJid,
+    joined: &[BareJid],
+    left: &[BareJid],
+) -> OperationResult<()> {
+    let begun = Instant::now();
+    while begun.elapsed() < GROUP_UPDATE_TIMEOUT {
+        let known = groups_of(context, account).await?;
+        if joined.iter().all(|group| known.contains(group)) && !left.iter().any(|group| known.contains(group))
+        {
+            break;
+        }
+        sleep(GROUP_UPDATE_POLL_INTERVAL).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! Shows above a form what it is about: the people, the message or the report that another page has chosen.
+//! The fields that name these things are then hidden.
+
+use stentor_admin::inputs::AccountJid;
+use stentor_admin::operations::{message_lookup, owned_rooms, report_details};
+use stentor_admin::{OperationEntry, OperationResult};
+
+use crate::custom_output::message_table;
+use crate::humanize::count;
+use crate::limits::SELECTED_NAMED_MAX;
+use crate::pages::{accounts, reports};
+use crate::people::{self, with_people};
+use crate::request::{ConsoleRequest, FormValues, parse_required};
+use crate::selection::{CHOSEN_FIELD, accounts_field};
+use crate::view::{ConsolePage, NoticeBox, PeopleCard, PropertyCard, StatusTone, TableCard, TableCell};
+
+/// How a form changes because its subject is shown.
+#[derive(Default)]
+pub(crate) struct FormSubject {
+    /// The fields that are sent, but not shown.
+    pub fixed_fields: Vec<String>,
+    /// The text of the button, if the operation's own is too general.
+    pub button: Option<&'static str>,
+}
+
+impl FormSubject {
+    fn fixing(fields: &[&str]) -> Self {
+        Self { fixed_fields: fields.iter().map(|name| (*name).to_owned()).collect(), button: None }
+    }
+}
+
+/// Adds the subject of a form to its page.
+pub(crate) async fn add(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    entry: &OperationEntry,
+    values: &FormValues,
+) -> OperationResult<FormSubject> {
+    if !values.contains(CHOSEN_FIELD) {
+        return Ok(FormSubject::default());
+    }
+    match entry.metadata.name {
+        "room.retract" => {
+            let input = message_lookup::RoomMessage {
+                room: parse_required("room", values.get("room"))?,
+                id: values.get("id").to_owned(),
+            };
+            let table = message_table(request, None, vec![request.call(&input).await?]);
+            page.add(TableCard { title: format!("In {}", input.room), ..with_people(request, table).await? });
+            Ok(FormSubject::fixing(&["room", "id"]))
+        }
+        "report.dismiss" => {
+            let details =
+                request.call(&report_details::Show { id: parse_required("id", values.get("id"))? }).await?;
+            page.title = "Dismiss the report".to_owned();
+            page.add(reports::summary(request, &details.report).await?);
+            Ok(FormSubject { button: Some("Dismiss"), ..FormSubject::fixing(&["id"]) })
+        }
+        "room.affiliate" if values.get("affiliation") == "outcast" => {
+            page.title = "Ban from the room".to_owned();
+            page.intro = "The person is removed from the room, and cannot enter it again.".to_owned();
+            let person = people::cell(request, accounts::link(values.get("person"))).await?;
+            let facts =
+                vec![("Person".to_owned(), person), ("Room".to_owned(), TableCell::text(values.get("room")))];
+            page.add(PropertyCard { title: String::new(), facts });
+            Ok(FormSubject {
+                button: Some("Ban from the room"),
+                ..FormSubject::fixing(&["room", "person", "affiliation"])
+            })
+        }
+        _ => {
+            let field = accounts_field(entry).map_or_else(|| "jid".to_owned(), |field| field.name);
+            add_accounts(page, request, entry, &values.all(&field)).await?;
+            Ok(FormSubject::fixing(&[&field]))
+        }
+    }
+}
+
+/// Shows the accounts on these lines, and what their deletion would mean.
+async fn add_accounts(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    entry: &OperationEntry,
+    lines: &str,
+) -> OperationResult<()> {
+    let accounts = lines.lines().map(|line| parse_required("account", line.trim()));
+    let accounts: Vec<AccountJid> = accounts.collect::<OperationResult<_>>()?;
+    let mut table = TableCard::default();
+    for account in accounts.iter().take(SELECTED_NAMED_MAX) {
+        table.add(vec![accounts::link(account.as_str())], []);
+    }
+    page.add(PeopleCard {
+        title: count(accounts.len() as u64, "account"),
+        people: with_people(request, table).await?.rows.into_iter().flat_map(|row| row.cells).collect(),
+        others: accounts.len().saturating_sub(SELECTED_NAMED_MAX) as u64,
+    });
+    if entry.metadata.name == "user.trash" {
+        let days = count(request.undo_delete_days(), "day");
+        page.add(NoticeBox::new(
+            StatusTone::Plain,
+            format!("You can undo this for {days}, under “Deleted accounts”."),
+        ));
+    }
+    if matches!(entry.metadata.name, "user.trash" | "user.remove" | "user.delete-many")
+        && !accounts.is_empty()
+    {
+        let rooms = request.call(&owned_rooms::OwnedRooms { accounts }).await?.rooms;
+        if !rooms.is_empty() {
+            page.add(NoticeBox {
+                lead: format!("{} will have no owner:", count(rooms.len() as u64, "room")),
+                ..NoticeBox::new(
+                    StatusTone::Warn,
+                    format!(
+                        "{}. Choose “Add a person” on a room’s page to give it another.",
+                        rooms.join(", ")
+                    ),
+                )
+            });
+        }
+    }
+    Ok(())
+}
