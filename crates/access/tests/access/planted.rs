@@ -6,16 +6,16 @@ use stentor_engine::InjectedBugs;
 
 /// Each bug, with a seed that has found it. That seed is tried first, which only saves time.
 const BUGS: [(&str, InjectedBugs, u64); 10] = [
-    ("outcasts are admitted", InjectedBugs::ADMIT_OUTCASTS, 12),
+    ("outcasts are admitted", InjectedBugs::ADMIT_OUTCASTS, 6),
     ("non-members are admitted", InjectedBugs::ADMIT_NON_MEMBERS, 0),
-    ("readers pass no script", InjectedBugs::READ_WITHOUT_SCRIPTS, 14),
-    ("readers need no password", InjectedBugs::READ_WITHOUT_PASSWORD, 115),
+    ("readers pass no script", InjectedBugs::READ_WITHOUT_SCRIPTS, 101),
+    ("readers need no password", InjectedBugs::READ_WITHOUT_PASSWORD, 161),
     ("real JIDs are revealed", InjectedBugs::REVEAL_REAL_JIDS, 1),
     ("push outlives a logout", InjectedBugs::KEEP_PUSH_AFTER_LOGOUT, 0),
-    ("a blocked author passes", InjectedBugs::IGNORE_BLOCKED_AUTHORS, 10),
-    ("anybody subscribes anybody", InjectedBugs::ACCEPT_ANY_SUBSCRIPTION, 71),
-    ("personal nodes are open", InjectedBugs::OPEN_PERSONAL_NODES, 3),
-    ("tenants list each other's rooms", InjectedBugs::LIST_ACROSS_TENANTS, 56),
+    ("a blocked author passes", InjectedBugs::IGNORE_BLOCKED_AUTHORS, 5),
+    ("anybody subscribes anybody", InjectedBugs::ACCEPT_ANY_SUBSCRIPTION, 8),
+    ("personal nodes are open", InjectedBugs::OPEN_PERSONAL_NODES, 7),
+    ("tenants list each other's rooms", InjectedBugs::LIST_ACROSS_TENANTS, 40),
 ];
 
 #[test]

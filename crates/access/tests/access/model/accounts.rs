@@ -213,6 +213,7 @@ impl Model {
     pub(super) fn restart(&mut self, is_crash: bool) {
         self.postpone_late_notifications();
         if is_crash {
+            self.lose_occupants();
             for device in Device::local() {
                 self.disconnect(device);
             }

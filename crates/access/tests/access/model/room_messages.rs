@@ -100,6 +100,24 @@ impl Model {
         }
     }
 
+    /// After a crash, an account does not know which messages its lost occupants have got. A subscription does.
+    pub(super) fn lose_occupants(&mut self) {
+        for room in self.existing_rooms() {
+            for person in Person::LOCAL {
+                if !self.has_occupant(room, person)
+                    || self.participant(room, person).subscription.is_certain()
+                {
+                    continue;
+                }
+                for secret in self.secrets.values_mut() {
+                    if secret.place == Place::Room(room) && secret.notified.contains(&person) {
+                        secret.missed.insert(person);
+                    }
+                }
+            }
+        }
+    }
+
     /// A room forwards the current token to one person.
     pub(super) fn forward(&mut self, chat: ChatWith, to: Person, arrives: Verdict) {
         if !arrives.is_possible() {
