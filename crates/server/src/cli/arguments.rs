@@ -47,7 +47,10 @@ pub(super) const HELP_SECTIONS: &[(&str, &[&str])] = &[
             "stop", "cluster",
         ],
     ),
-    ("People", &["user", "invitation", "group", "profile", "contact", "block", "device", "session", "ldap"]),
+    (
+        "People",
+        &["user", "sheet", "invitation", "group", "profile", "contact", "block", "device", "session", "ldap"],
+    ),
     ("Messages and rooms", &["room", "announce", "welcome", "archive", "chat", "file", "space"]),
     ("Moderation", &["report", "trace", "audit"]),
     ("Domains and other servers", &["domain", "certificate", "s2s", "proxy-config"]),
