@@ -14,8 +14,9 @@
 //! | `room/messages/` | the log, history and archive, private messages, invitations, moderation |
 //! | `room/readers/` | the accounts and servers that read the log, and how they catch up |
 //! | `room/rights/` | access, participants, affiliations, roles, voice, registration, notices to absent members |
-//! | `listeners/` | The listeners, which work as those of accounts do: the room's listing, groups, reports, scripts, webhooks, mentions and avatar. |
+//! | `listeners/` | The listeners, which work as those of accounts do: the room's listing, groups, reports, scripts, mentions and avatar. |
 //! | `listeners/subscriptions/` | the room's subscribers (`docs/decisions/0042-subscribers.md`) |
+//! | `listeners/webhooks/` | the room's events |
 //!
 //! # How a room works
 //!

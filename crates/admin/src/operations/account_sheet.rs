@@ -263,7 +263,8 @@ impl SheetHeader {
             if let Some(error) = error {
                 let column = self.cells.get(at).unwrap_or_default().trim();
                 // A cell in the column of passwords is never quoted.
-                let error = if Some(at) == self.password { "of a formula" } else { error };
+                let error =
+                    if self.password.is_some_and(|column| column == at) { "of a formula" } else { error };
                 return Some(format!(
                     "the column \"{column:.IGNORED_MAX$}\" has the spreadsheet's error {error:.IGNORED_MAX$}: \
                      correct the formula, or type the value"

@@ -241,7 +241,7 @@ async fn rejoin_groups(
     entries: &BTreeMap<BareJid, TrashEntry>,
     warnings: &mut Vec<String>,
 ) -> OperationResult<BTreeMap<BareJid, Vec<BareJid>>> {
-    let mut by_group: BTreeMap<(BareJid, Option<u64>), Vec<(&BareJid, &FormerMembership)>> = BTreeMap::new();
+    let mut by_group: BTreeMap<_, Vec<(&BareJid, &FormerMembership)>> = BTreeMap::new();
     for (account, entry) in entries {
         for membership in &entry.groups {
             let group = (group_address(account, membership)?, membership.created);

@@ -175,7 +175,7 @@ impl Room {
         are_idle
     }
 
-    pub(super) fn has_listener_to_resume(&mut self, now: Now, effects: &mut Effects) -> bool {
+    pub(super) fn must_resume_listener(&mut self, now: Now, effects: &mut Effects) -> bool {
         let mut must_resume = false;
         each!(L => must_resume |= L::must_resume(&RoomView::new(self, now, effects)));
         must_resume

@@ -56,7 +56,7 @@ const ENVELOPE_NAMESPACES: [&str; 5] = [
 ];
 
 /// Removes the claims that differ at each login, so that they cause no new check of the account's rooms.
-fn without_token_claims(mut claims: Value) -> Value {
+fn lasting_claims(mut claims: Value) -> Value {
     if let Value::Object(claims) = &mut claims {
         claims.retain(|name, _| !TOKEN_CLAIMS.contains(&name.as_str()));
     }
@@ -402,7 +402,7 @@ impl<'a> AccountScriptsView<'a> {
             // In a list, since a claim `v` would pass for the record's version.
             self.out.put(STATE, CLAIMS_RECORD, stored::encode(&[&claims]));
             let previous = std::mem::replace(&mut self.claims, claims);
-            if without_token_claims(previous) != without_token_claims(self.claims.clone()) {
+            if lasting_claims(previous) != lasting_claims(self.claims.clone()) {
                 self.report_changed_claims();
             }
         }

@@ -23,7 +23,7 @@ impl UnreportedEntries {
 impl Room {
     /// Runs after each event, and reports to the store what is due.
     pub(crate) fn report_settled(&mut self, now: Now, effects: &mut Effects) {
-        let is_notifying_subscribers = self.has_listener_to_resume(now, effects);
+        let is_notifying_subscribers = self.must_resume_listener(now, effects);
         if is_notifying_subscribers {
             self.delivery.record_idle(false, effects);
         }
