@@ -17,6 +17,8 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
         &["room.message.offline"],
         "room from? author? message_id? archive_id? absent +body? +xml",
     ),
+    ("RoomMessageMissed", &["room.message.missed"], "account room from? message_id? archive_id? +body? +xml"),
+    ("RoomMembership", &["room.membership"], "room person affiliation previous actor?"),
     ("RoomCreated", &["room.created"], "room owner?"),
     ("RoomDestroyed", &["room.destroyed"], "room"),
     ("Item", &["item.published"], "service node item_id? publisher? +xml"),
