@@ -4,6 +4,7 @@
 //! `{"version":1,"request":{"call":{"operation":"domain.close","input":{"domain":"example.org"}}}}`. The reply is
 //! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
 //! `"progress"` may precede it. The operations in `legacy.rs` have other requests and responses, and no progress.
+//! Their response `"done"` has no place for warnings, so these follow it as `"warnings"`, which released commands ignore.
 //! The version is that of this format. An unknown one is an error with a clear message.
 //!
 //! The input field `written` holds the bulk of an import, and is JSON itself. To avoid escaping, it can follow the
@@ -47,6 +48,7 @@ struct ControlEnvelope {
     // An output may be null.
     #[serde(default)]
     response: Value,
+    warnings: Option<Value>,
     progress: Option<String>,
     error: Option<Value>,
 }
@@ -94,7 +96,7 @@ pub(super) fn encode_progress(text: &str) -> Vec<u8> {
 /// by an internal error.
 pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: OperationResult<Value>) -> Vec<u8> {
     let (encoded, error) = match (result, legacy_format) {
-        (Ok(output), Some(legacy_format)) => (line("response", &legacy_format.response(output)), None),
+        (Ok(output), Some(legacy_format)) => (legacy_reply(legacy_format, output), None),
         (Ok(output), None) => (line("response", &output), None),
         (Err(error), _) => (line("error", &json!(error)), Some(error)),
     };
@@ -108,10 +110,22 @@ pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: Operati
     encode_reply(legacy_format, Err(error))
 }
 
+fn legacy_reply(legacy_format: &LegacyFormat, output: Value) -> Vec<u8> {
+    let warnings = legacy_format.omitted_warnings(&output).cloned();
+    let response = legacy_format.response(output);
+    match warnings {
+        Some(warnings) => {
+            let reply = json!({ "version": PROTOCOL_VERSION, "response": response, "warnings": warnings });
+            format!("{reply}\n").into_bytes()
+        }
+        None => line("response", &response),
+    }
+}
+
 /// Decodes a line as the reply to this operation. The error is the server's, or `BadRequest` if the line is invalid.
 pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<ControlReply> {
     check_length(line, CONTROL_REPLY_BYTES_MAX)?;
-    let ControlEnvelope { response, progress, error, .. } = decode(line)?;
+    let ControlEnvelope { response, warnings, progress, error, .. } = decode(line)?;
     if let Some(error) = error {
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
         // This is how a released server refuses an operation that it does not have.
@@ -124,7 +138,7 @@ pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<Cont
         (Some(text), _) => Ok(ControlReply::Progress(text)),
         (None, None) => Ok(ControlReply::Output(response)),
         (None, Some(legacy_format)) => {
-            legacy_format.decode_response(response).map(ControlReply::Output).ok_or_else(|| {
+            legacy_format.decode_response(response, warnings).map(ControlReply::Output).ok_or_else(|| {
                 ControlError::internal("the server's response does not match the request; try again")
             })
         }

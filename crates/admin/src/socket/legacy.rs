@@ -156,10 +156,22 @@ impl LegacyFormat {
         }
     }
 
-    /// Extracts the output from a response.
-    pub(super) fn decode_response(&self, mut response: Value) -> Option<Value> {
+    /// The warnings of this output, if its response lacks them.
+    pub(super) fn omitted_warnings<'a>(&self, output: &'a Value) -> Option<&'a Value> {
         match self.response {
-            Done => (response == "done").then(|| json!({ "done": true })),
+            Done => output.get("warnings"),
+            Under(_) | Field(..) => None,
+        }
+    }
+
+    /// Extracts the output from a response and its [omitted warnings](Self::omitted_warnings).
+    pub(super) fn decode_response(&self, mut response: Value, warnings: Option<Value>) -> Option<Value> {
+        match self.response {
+            Done if response != "done" => None,
+            Done => Some(match warnings {
+                Some(warnings) => json!({ "done": true, "warnings": warnings }),
+                None => json!({ "done": true }),
+            }),
             Under(key) => Some(response.get_mut(key)?.take()),
             Field(key, field) => Some(json!({ field: response.get(key)? })),
         }
