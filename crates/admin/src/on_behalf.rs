@@ -4,7 +4,7 @@ use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition};
+use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, ns};
 
 use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
 
@@ -41,7 +41,12 @@ impl AdminContext {
             StanzaCondition::InternalServerError => ControlErrorKind::Fault,
             _ => ControlErrorKind::Refused,
         };
-        let named = || format!("{} refused the request: {}", to.unwrap_or(account), error.condition.name());
+        let to = to.unwrap_or(account);
+        // XEP-0191 3.3: this error comes from the account itself.
+        if error.application.as_deref().is_some_and(|element| element.contains(ns::BLOCKING_ERRORS)) {
+            return Err(ControlError::refused(format!("{account} has blocked {to}")));
+        }
+        let named = || format!("{to} refused the request: {}", error.condition.name());
         Err(ControlError::new(kind, error.text.clone().unwrap_or_else(named)))
     }
 }

@@ -25,6 +25,7 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("report.dismiss", "Dismiss reports", "Dismiss"),
     ("room.config", "Settings of a room", "Save"),
     ("room.history", "History of a room", "Search"),
+    ("room.set", "Create or change a room with its members", "Save"),
     ("room.set-defaults", "Settings of new rooms", "Save"),
     ("sheet.export", "Export the list of people", "Export"),
     ("sheet.import", "Import the list of people", "Preview the changes"),

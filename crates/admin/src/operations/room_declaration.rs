@@ -11,7 +11,9 @@ use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
 
 use super::room_members::{MemberState, settled_members};
-use super::room_settings::{SettingAssignment, changes, check_setting_names, check_setting_values};
+use super::room_settings::{
+    AFFILIATION_SETTINGS, SettingAssignment, changes, check_setting_names, check_setting_values,
+};
 use super::rooms::require_room_service;
 use super::sending::validate_text;
 use crate::cli::table;
@@ -107,8 +109,20 @@ impl Operation for Set {
 
     fn validate(&self) -> OperationResult<()> {
         self.notice.as_deref().map_or(Ok(()), validate_text)?;
+        if let Some(list) =
+            self.settings.iter().find(|setting| AFFILIATION_SETTINGS.contains(&&*setting.name))
+        {
+            return Err(ControlError::refused(format!(
+                "{} is not a setting here; name the people in `owners` and `admins`",
+                list.name
+            )));
+        }
         check_setting_names(&self.settings)?;
-        check_setting_values(changes(&self.settings, &self.values))
+        let settings = changes(&self.settings, &self.values);
+        for setting in &settings {
+            validate_text(&setting.to_string())?;
+        }
+        check_setting_values(settings)
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeclaredRoom> {

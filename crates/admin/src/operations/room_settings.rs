@@ -17,7 +17,7 @@ use crate::{AdminContext, ControlError};
 /// The prefixes of settings in a room's form.
 const PREFIXES: [&str; 3] = ["muc#roomconfig_", "muc#", stentor_entity_core::room_model::OWN_FIELDS];
 /// The settings that list people. They have no typed key.
-const AFFILIATION_SETTINGS: [&str; 2] = ["roomadmins", "roomowners"];
+pub(super) const AFFILIATION_SETTINGS: [&str; 2] = ["roomadmins", "roomowners"];
 
 /// A new value for a setting: `NAME=VALUE`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -141,3 +141,22 @@ fn name_with_a_dot_means_the_account() {
     assert_succeeds(server, &format!("room affiliate {ROOM} anna.chen. none"));
     console.stop(&[]);
 }
+
+#[test]
+fn form_of_room_set_changes_only_what_is_typed() {
+    let console = ConsoleFixture::start();
+    let login = console.log_in_by_link("");
+    let page = console.get(&login, "do/room.set").body;
+    assert!(page.contains("name=\"members\"") && page.contains("name=\"settings\""), "{page}");
+    assert!(!page.contains("name=\"membersonly\""), "a box that is not ticked would make the room public");
+    let members = encoded(&format!("{JULIET}=<Jule>\r\nromeo@example.org"));
+    let done = console.post(
+        &login,
+        "do/room.set",
+        &format!("room=board&settings=roomname%3DBoard&members={members}"),
+    );
+    assert!(done.status == 200 && done.body.contains("&#60;Jule&#62;"), "{done:?}");
+    let values = &console.server.run_json(&["room", "show", ROOM])["values"];
+    assert!(values["membersonly"] == true && values["roomname"] == "Board", "{values}");
+    console.stop(&[]);
+}

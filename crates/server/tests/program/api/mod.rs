@@ -14,6 +14,7 @@ mod message_ids;
 mod nodes;
 mod removal;
 mod rights;
+mod room_declaration;
 mod sending;
 mod standard;
 mod subscribers;
