@@ -20,6 +20,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("host.removed_name_days", "0", removed_name_is_free),
     ("host.room_creators", "'operator'", |fixture| !creates_room(fixture)),
     ("host.lock_new_rooms", "false", new_room_is_open),
+    ("host.replay_read_messages", "false", |fixture| !replays_read_message(fixture)),
     ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |fixture| {
         !fixture.connect_unauthenticated("own").1.contains(">SCRAM-SHA-512<")
     }),
@@ -142,6 +143,21 @@ fn new_room_is_open(fixture: &ReloadFixture) -> bool {
     }
     fixture.server.allow_loaded("bots@rooms.example.org");
     !response.contains("<item-not-found")
+}
+
+/// Romeo writes twice to somebody who is offline, and the first message is marked as read. Then that person logs in.
+fn replays_read_message(fixture: &ReloadFixture) -> bool {
+    let (reader, romeo) = ("reader@example.org", "romeo@example.org");
+    fixture.server.ensure_account(reader);
+    let sent = fixture.server.run_json(&["message", "send", romeo, reader, "known"]);
+    fixture.server.run_json(&["message", "send", romeo, reader, "news"]);
+    fixture.server.run_json(&["chat", "read", reader, romeo, "--id", sent["id"].as_str().unwrap()]);
+    let mut client = TestClient::bound(&fixture.server, address("live reader"), &format!("{reader}/a"));
+    client.send("<presence/>");
+    let replayed = client.read_until("<body>news</body>");
+    client.send("</stream:stream>");
+    client.read_to_end();
+    replayed.contains("<body>known</body>")
 }
 
 fn lookalike_is_refused(fixture: &ReloadFixture) -> bool {
