@@ -33,5 +33,6 @@ mod seed;
 mod sensors;
 mod sessions;
 mod standby;
+mod stories;
 mod upgrade;
 mod webhooks;

@@ -7,6 +7,7 @@
 //! | a cluster, or a server for the clients of other projects | [`server`] |
 //! | a client that sends anything, and reads text or [`element`]s | [`client`] |
 //! | a connection that is cut or held | [`proxy`] |
+//! | a product with its backend and its app, on one server or on a cluster | [`stories`] |
 //! | a program of another project | [`tools`] |
 //!
 //! It uses no crate of the server. Everything waits for a condition, with a deadline.
@@ -24,4 +25,5 @@ pub mod program;
 pub mod proxy;
 pub mod scram;
 pub mod server;
+pub mod stories;
 pub mod tools;

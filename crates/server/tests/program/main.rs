@@ -56,6 +56,7 @@ mod settings;
 mod setup_calls;
 mod sheet;
 mod stores;
+mod stories;
 mod storms;
 mod threads;
 mod trash;
