@@ -145,6 +145,8 @@ await check("reading clears the count, also after a reload", async () => {
 await check("the group's messages arrive at once, with nobody in its room", async () => {
   await write(bob, "Ship the release today");
   await shows(alice, "#messages span", ["The release is ready", "Ship the release today"]);
+  await shows(alice, "#messages li.own span", ["The release is ready"]);
+  assert.match(await alice.$eval("#messages li:last-child small", (small) => small.textContent ?? ""), /^Bob Brandt, /);
   assert.deepEqual((await stentorJson("room", "show", "team@rooms.localhost")).occupants, []);
 });
 
@@ -222,7 +224,7 @@ await check("with the page closed, the service worker shows a chat's and the gro
 
   for (const [index, [chat, title, body, data]] of [
     ["carol", "Alice Ames", "Call me", "/#alice%40localhost"],
-    ["team", "alice @ Team", "Cake in the kitchen", "/#team%40rooms.localhost"],
+    ["team", "Alice Ames @ Team", "Cake in the kitchen", "/#team%40rooms.localhost"],
   ].entries()) {
     await turnTo(alice, chat);
     await write(alice, body);
@@ -277,17 +279,16 @@ await check("a user deletes a message and a chat, and the other side keeps them"
   assert.match((await stentor("archive", "export", "carol@localhost")).output, /Call me.*at four/s);
 });
 
-await check("a new group appears at once with a notice, and so does its end", async () => {
-  const room = "launch@rooms.localhost";
-  const hasNotice = () => until(() => alice.$eval("#status", (status) => status.textContent?.includes("launch")));
-  assert.equal((await stentor("room", "create", room, "--owner", "carol@localhost")).code, 0);
-  assert.equal((await stentor("room", "subscribe", room, "alice@localhost")).code, 0);
-  await hasNotice();
+await check("a new group appears at once with the backend's notice, and a silent removal takes it away", async () => {
+  const set = async (/** @type {string[]} */ ...options) =>
+    assert.equal((await stentor("room", "set", "launch@rooms.localhost", ...options)).code, 0);
+  await set("--member", "alice@localhost", "--member", "carol@localhost", "--notice", "You are in the launch team");
+  await shows(alice, "#status", ["You are in the launch team"]);
   await turnTo(alice, "launch");
-  await shows(alice, "#status", [""]);
-  assert.equal((await stentor("room", "destroy", room, "--yes")).code, 0);
-  await hasNotice();
+  await write(alice, "Hello");
+  await set("--remove", "alice@localhost");
   await alice.waitForSelector("#chat", { hidden: true });
+  await shows(alice, "#status", [""]);
 });
 
 await check("at 390 pixels, the page shows either the list or the chat", async () => {

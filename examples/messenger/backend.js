@@ -46,16 +46,15 @@ async function call(operation, input = {}) {
   return output;
 }
 
-/** The members of a group are each other's contacts. As subscribers, they get its messages without entering its room. */
+/** The people become each other's contacts, and get a room in which they have the names of their profiles. */
 async function createTeam() {
   const members = USERS.map((name) => `${name}@${DOMAIN}`);
   for (const [user, name] of Object.entries(FULL_NAMES)) {
     await call("user.add", { jid: `${user}@${DOMAIN}` });
-    // Notifications have this name as their title.
     await call("profile.change", { jid: `${user}@${DOMAIN}`, name });
   }
-  await call("room.set-defaults", { settings: ["subscribemembers=1"] });
-  await call("group.create", { group: `team@${DOMAIN}`, name: "Team", members, room: true });
+  await call("group.create", { group: `team@${DOMAIN}`, name: "Team", members });
+  await call("room.set", { room: `team@${ROOMS}`, roomname: "Team", members, remove_others: true });
 }
 
 /**

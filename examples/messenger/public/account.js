@@ -7,7 +7,7 @@ const { client, jid, xml } = Reflect.get(globalThis, "XMPP");
 /** @typedef {ReturnType<typeof xml>} Element */
 /** @typedef {{ name: string, token: string, domain: string, rooms: string, websocket: string, pushKey: string }} Session */
 /** @typedef {{ address: string, unread: number, lastText: string }} Chat */
-/** @typedef {{ id: string, archiveId: string, sender: string, text: string, time: Date }} Message */
+/** @typedef {{ id: string, archiveId: string, sender: string, isOwn: boolean, text: string, time: Date }} Message */
 
 const MAM = "urn:xmpp:mam:2";
 const PAGING = "http://jabber.org/protocol/rsm";
@@ -72,7 +72,7 @@ export class Account {
     this.#xmpp.on("stanza", (stanza) => {
       if (!stanza.is("message") || forwardedIn(stanza)) return;
       if (stanza.attrs.type === "error") return onError(`A message to ${stanza.attrs.from} was refused.`);
-      // A group's own text says that the user was added or removed, or that the group has ended.
+      // A group's own text is the `notice` that the backend has given a change of its members.
       const { from = session.domain } = stanza.attrs;
       const text = stanza.getChildText("body");
       if (text && this.isGroup(from) && !jid(from).resource) onNotice(text);
@@ -239,9 +239,10 @@ export class Account {
     const from = jid(message.attrs.from);
     const time = new Date(forwardedIn(stanza)?.getChild("delay")?.attrs.stamp);
     const archiveId = stanza.getChild("result")?.attrs.id;
-    // In a group, markers name the archive's id, and the sender is a nickname.
-    return message.attrs.type === "groupchat"
-      ? { id: archiveId, archiveId, sender: from.resource, text, time }
-      : { id: message.attrs.id, archiveId, sender: from.local, text, time };
+    // In a group, the sender is a nickname with the author's address beside it, and markers name the archive's id.
+    const isInGroup = message.attrs.type === "groupchat";
+    const author = message.getChild("x", "http://jabber.org/protocol/muc#user")?.getChild("item")?.attrs.jid;
+    const isOwn = (isInGroup && author ? jid(author) : from).local === this.#session.name;
+    return { id: isInGroup ? archiveId : message.attrs.id, archiveId, sender: isInGroup ? from.resource : from.local, isOwn, text, time };
   }
 }

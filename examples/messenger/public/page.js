@@ -34,15 +34,14 @@ function showChats(chats) {
 
 /**
  * @param {import("./account.js").Message[]} messages
- * @param {string} ownName
  * @param {(message: import("./account.js").Message) => void} [onDelete] Absent in a group, which has one archive for all.
  */
-function showMessages(messages, ownName, onDelete) {
+function showMessages(messages, onDelete) {
   const list = element("messages");
   const wasAtEnd = list.scrollHeight - list.scrollTop < list.clientHeight + 50;
   list.replaceChildren(...messages.map((message) => {
-    const { sender, text, time } = message;
-    const item = create("li", { className: sender === ownName ? "own" : "" },
+    const { sender, isOwn, text, time } = message;
+    const item = create("li", { className: isOwn ? "own" : "" },
       create("small", {}, `${sender}, ${time.toLocaleString([], { dateStyle: "short", timeStyle: "short" })}`),
       create("span", { dir: "auto" }, text));
     if (onDelete) item.append(create("button", { ariaLabel: "Delete this message for me", onclick: () => onDelete(message) }, "×"));
@@ -82,7 +81,7 @@ function runMessenger(session) {
     element("delete").hidden = isGroup;
     const messages = await account.messages(chat.address, words);
     if (chat.address !== openChat()) return;
-    showMessages(messages, session.name, isGroup ? undefined : (message) => account.deleteMessage(message).then(refresh));
+    showMessages(messages, isGroup ? undefined : (message) => account.deleteMessage(message).then(refresh));
     const last = messages.at(-1);
     if (!last || last.id === lastMarked || !chat.unread || words || document.hidden) return;
     await account.markRead(chat.address, last);
