@@ -62,6 +62,7 @@ const SETTINGS: &[(&str, &str, RoomSettingKind)] = &[
     ("hidehistory", "New members cannot read earlier messages", RoomSettingKind::Flag),
     ("readonly", "Closed (nobody can write)", RoomSettingKind::Flag),
     ("silentchanges", "Members get no notice when they are added or removed", RoomSettingKind::Flag),
+    ("fixednicknames", "People cannot choose their nicknames", RoomSettingKind::Flag),
     ("findnickname", "A nickname that is taken is replaced by a similar one", RoomSettingKind::Flag),
     ("avatarpresence", "The room's picture is also announced by presence", RoomSettingKind::Flag),
 ];

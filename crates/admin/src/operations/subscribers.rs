@@ -122,6 +122,10 @@ impl Operation for Subscribe {
             Some(member) if !member.subscribed => Err(ControlError::refused(member.warning().unwrap_or_else(|| {
                 format!("{} has refused the subscription: it has blocked the room, or has too many subscriptions", self.jid)
             }))),
+            Some(member) if self.nickname.is_some() && member.nickname != address.resource() => {
+                let warning = format!("the room has fixed nicknames, so the account stays {}; use `room set`", member.nickname);
+                Ok(Done { done: true, warnings: vec![warning] })
+            }
             _ => Done::OK,
         }
     }

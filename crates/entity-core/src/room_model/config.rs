@@ -116,6 +116,9 @@ pub struct RoomConfig {
     /// True if changes of membership and the room's end cause no invitation, and no text of the server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_silent_changes: bool,
+    /// True if people cannot choose their nicknames.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_fixed_nicknames: bool,
 }
 
 impl Default for RoomConfig {
@@ -152,6 +155,7 @@ impl Default for RoomConfig {
             hides_history: false,
             is_read_only: false,
             has_silent_changes: false,
+            has_fixed_nicknames: false,
         }
     }
 }
@@ -280,6 +284,11 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
         "{urn:stentor:room-config:0}silentchanges",
         "Members get no notice when they are added or removed",
         FieldAccessor::Flag(|config| &mut config.has_silent_changes),
+    ),
+    (
+        "{urn:stentor:room-config:0}fixednicknames",
+        "People cannot choose their nicknames",
+        FieldAccessor::Flag(|config| &mut config.has_fixed_nicknames),
     ),
     (
         "muc#roomconfig_pubsub",
@@ -489,10 +498,10 @@ impl RoomConfig {
     /// # Errors
     /// A setting needs a higher format level than this one.
     pub fn check_level(&self, level: FormatLevel) -> Result<(), LevelTooLowError> {
-        if self.hides_history || self.is_read_only || self.has_silent_changes {
+        if self.hides_history || self.is_read_only || self.has_silent_changes || self.has_fixed_nicknames {
             level.require(
                 FormatLevel::NEWEST,
-                "each of the settings hidehistory, readonly and silentchanges",
+                "each of the settings hidehistory, readonly, silentchanges and fixednicknames",
             )?;
         }
         Ok(())

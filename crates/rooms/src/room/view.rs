@@ -171,6 +171,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         self.room.usual_nick(user)
     }
 
+    /// The only address that a person can have, if the room has fixed nicknames.
+    pub(crate) fn fixed_address(&self, user: &BareJid) -> Option<FullJid> {
+        self.room.fixed_address(user)
+    }
+
     /// The first free one of this nickname and those with a number behind it.
     pub(crate) fn free_nick(&self, nick: &str, user: &BareJid) -> String {
         super::rights::numbered_nick(nick, |nick| self.is_nick_taken(nick, user))

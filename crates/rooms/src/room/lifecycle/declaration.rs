@@ -22,6 +22,7 @@ fn private_chat() -> RoomConfig {
     config.is_non_anonymous = true;
     config.subscribes_members = true;
     config.has_silent_changes = true;
+    config.has_fixed_nicknames = true;
     config
 }
 
@@ -35,7 +36,7 @@ impl Room {
         &mut self,
         now: Now,
         request: &Stanza,
-        declaration: RoomDeclaration,
+        declaration: &RoomDeclaration,
         effects: &mut Effects,
     ) -> CommandReply {
         let response = match self.declare(now, declaration, effects) {
@@ -48,20 +49,27 @@ impl Room {
     fn declare(
         &mut self,
         now: Now,
-        declaration: RoomDeclaration,
+        declaration: &RoomDeclaration,
         effects: &mut Effects,
     ) -> Result<RoomDeclared, StanzaError> {
         let is_created = !self.lifecycle.exists();
         let base =
             if is_created { self.initial_config(private_chat(), effects) } else { self.config.clone() };
         let config = apply_changes(base, &declaration.settings, &[]).map_err(not_acceptable)?;
-        let records = self.declared_records(&declaration, &config)?;
+        let records = self.declared_records(declaration, &config)?;
+
+        let named: BTreeSet<&str> = declaration
+            .people
+            .iter()
+            .filter(|person| person.nick.is_some())
+            .map(|person| person.jid.as_str())
+            .collect();
 
         let had_occupants = !self.occupants.is_empty();
         if is_created {
             self.create(now, None, effects);
         }
-        self.use_notice(declaration.notice);
+        self.use_notice(declaration.notice.clone());
         // The settings apply to the people who join. But a room that becomes members-only must not remove them first.
         let mut first = config.clone();
         first.is_members_only &= self.config.is_members_only;
@@ -70,7 +78,7 @@ impl Room {
         let (staying, leaving): (Vec<_>, Vec<_>) =
             records.into_iter().partition(|(_, record)| record.affiliation >= RoomAffiliation::Member);
         for (user, record) in leaving.into_iter().chain(staying) {
-            self.apply_declared(now, &user, record, effects);
+            self.apply_declared(now, &user, record, named.contains(user.as_str()), effects);
         }
         self.apply_config(now, config, None, effects);
         self.unlock(now, effects);
@@ -80,9 +88,18 @@ impl Room {
         Ok(RoomDeclared { is_created })
     }
 
-    fn apply_declared(&mut self, now: Now, user: &BareJid, record: AffiliationRecord, effects: &mut Effects) {
+    /// With `is_named`, the declared nickname also replaces one that the subscriber has chosen.
+    fn apply_declared(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        record: AffiliationRecord,
+        is_named: bool,
+        effects: &mut Effects,
+    ) {
         let before = self.affiliations.get(user);
-        let is_renamed = before.and_then(|before| before.nick.as_ref()) != record.nick.as_ref();
+        let is_renamed = before.and_then(|before| before.nick.as_ref()) != record.nick.as_ref()
+            || is_named && record.nick != Some(self.usual_nick(user));
         let is_unchanged = before.map_or(RoomAffiliation::None, |before| before.affiliation)
             == record.affiliation
             && before.is_none_or(|before| !before.is_invited);

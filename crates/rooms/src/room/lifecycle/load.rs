@@ -297,7 +297,7 @@ impl Room {
                     CommandReply::Done
                 }
                 Some(DirectRequest::RoomDeclaration(declaration)) => {
-                    self.handle_declaration(now, &request, declaration, effects)
+                    self.handle_declaration(now, &request, &declaration, effects)
                 }
                 _ if !self.lifecycle.exists() => CommandReply::NotFound,
                 _ => self.reply_to(now, &request, effects).map_or(CommandReply::Done, CommandReply::Response),

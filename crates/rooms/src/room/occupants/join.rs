@@ -317,9 +317,17 @@ impl Room {
         }
     }
 
+    /// The only address that a person can have, if the room has fixed nicknames (7.2.9).
+    pub(crate) fn fixed_address(&self, user: &BareJid) -> Option<FullJid> {
+        self.config.has_fixed_nicknames.then(|| self.jid.with_resource(&self.usual_nick(user)).ok())?
+    }
+
     /// The address with which a client enters. Usually this is the one that it asks for. If another person has that
     /// nickname and the room is configured so, it is a similar one (7.2.2).
     fn free_address(&self, from: &FullJid, wanted: &FullJid) -> FullJid {
+        if let Some(fixed) = self.fixed_address(&from.to_bare()) {
+            return fixed;
+        }
         let is_taken = |address: &FullJid| {
             self.check_nick(&from.to_bare(), address)
                 .is_err_and(|error| error.condition == StanzaCondition::Conflict)
@@ -408,6 +416,16 @@ impl Room {
         if nickname_comparison_key(nick).is_empty() {
             // 17.1: the nickname would be invisible.
             Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
+        } else {
+            self.check_nick_choice(nick, user)
+        }
+    }
+
+    /// Checks that a nickname is free, and that the person may choose it.
+    pub(crate) fn check_nick_choice(&self, nick: &str, user: &BareJid) -> Result<(), StanzaError> {
+        if self.fixed_address(user).is_some_and(|fixed| fixed.resource() != nick) {
+            let error = StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel);
+            Err(error.with_text("Nicknames cannot be changed in this room."))
         } else if self.is_nick_taken(nick, user) {
             Err(StanzaCondition::Conflict.into())
         } else {

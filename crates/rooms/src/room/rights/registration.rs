@@ -66,9 +66,7 @@ impl Room {
         }
         let nick = form.value(NICK).unwrap_or_default();
         let nick = self.prepare_nick(nick).ok_or(StanzaCondition::BadRequest)?;
-        if self.is_nick_taken(&nick, &user) {
-            return Err(StanzaCondition::Conflict.into());
-        }
+        self.check_nick_choice(&nick, &user)?;
         self.affiliations.check_capacity_for(&user)?;
         let choice =
             if self.may_subscribe(from) { form.value(OFFLINE).and_then(forms::parse_bool) } else { None };

@@ -111,6 +111,39 @@ fn one_declaration_makes_a_private_chat_without_a_notice() {
 }
 
 #[test]
+fn member_cannot_write_under_another_name() {
+    let subscribes = format!(
+        "<iq type='set' id='s' to='{R}'><subscribe xmlns='urn:xmpp:mucsub:0' nick='Shop'><event node='urn:xmpp:mucsub:nodes:messages'/></subscribe></iq>"
+    );
+    let field = "<field var='muc#register_roomnick'><value>Shop</value></field>";
+    let registers = format!(
+        "<iq type='set' id='r' to='{R}'><query xmlns='jabber:iq:register'><x xmlns='jabber:x:data' type='submit'>{field}</x></query></iq>"
+    );
+    let mut declared = declaration(&[CAROL], &[]);
+    declared.people[0].nick = Some("Carol".to_owned());
+    let mut scenario = chat(&[]);
+    scenario.come_online(&[C]);
+    declares(&mut scenario, R, &declared);
+    let name_of_carol = |scenario: &mut Scenario| {
+        scenario.clear();
+        scenario.sends(C, &says("hi"));
+        between(&scenario.take(A).concat(), &format!("from='{R}/"), "'").to_owned()
+    };
+    let leaves = format!("<presence to='{R}/Carol' type='unavailable'/>");
+    for attempt in [subscribes.clone(), registers, join("Shop"), format!("<presence to='{R}/Shop'/>"), leaves]
+    {
+        scenario.sends(C, &attempt);
+        assert_eq!(name_of_carol(&mut scenario), "Carol", "{attempt}");
+    }
+
+    declares(&mut scenario, R, &declaration(&[], &[("fixednicknames", "0")]));
+    scenario.sends(C, &subscribes);
+    assert_eq!(name_of_carol(&mut scenario), "Shop");
+    declares(&mut scenario, R, &declared);
+    assert_eq!(name_of_carol(&mut scenario), "Carol");
+}
+
+#[test]
 fn refused_declaration_changes_nothing() {
     let mut scenario = chat(&[]);
     let mut declared = declaration(&[CAROL, "dave@a.example"], &[("readonly", "1")]);
