@@ -8,9 +8,10 @@ use crate::inputs::GroupJid;
 use crate::limits::GROUP_IDS_TRIED_MAX;
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationResult};
 
-/// The id that a name suggests. Characters that no address can have, such as emoji, are left out.
+/// The id that a name suggests. Symbols such as emoji are left out, since many clients refuse them in an address.
 fn suggested_id(name: &str, domain: &str) -> String {
-    let derived = group_address(&name.replace('@', " "), domain);
+    let is_symbol = |character: char| !character.is_alphanumeric() && !"-_.".contains(character);
+    let derived = group_address(&name.replace(is_symbol, " "), domain);
     let id = derived.and_then(|group| group.local().map(str::to_owned));
     id.or_else(|| group_id(name)).unwrap_or_else(|| "group".to_owned())
 }
