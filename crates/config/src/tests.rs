@@ -178,7 +178,7 @@ fn each_error_names_location_and_allowed_values() {
         "HOST\n[listn]\nc2s = []\n",
         &[
             "/etc/s.toml:5:2: listn: is not a known setting; did you mean listen?; allowed: data, listen, tls, acme, auth, store, \
-         cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, \
+         backups, cluster, runtime, limits, stream_management, log, control, http, admin, web, s3, federation, components, \
          webhook, script, block_list, push_app, bytestreams, calls, host, profile",
         ],
     );

@@ -40,7 +40,7 @@ pub const EXAMPLES: &[&str] = &[
     "group add sales@example.org nurse@example.org",
     "group create sales@example.org juliet@example.org romeo@example.org --name Sales --room",
     "group list --domain example.org",
-    "group move-all --from 5a@example.org --to 6a@example.org --from 6a@example.org --to 7a@example.org",
+    "group move-all --from 5a@example.org --to 6a@example.org",
     "invitation create --domain example.org --name mercutio",
     "ldap sync example.org --dry-run",
     "node create juliet@example.org weather max_items=100",

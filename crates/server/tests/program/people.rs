@@ -139,6 +139,6 @@ fn menu_hides_what_is_not_configured() {
     crate::scripts::install(&console.server, "function sent() end", "");
     assert!(has_entry("scripts"));
     let has_warnings = |query: &str| console.get(&login, query).body.contains("Recent warnings");
-    assert_eq!(["", "?live=yes"].map(has_warnings), [true, false]);
+    assert_eq!(["", "?live=yes"].map(has_warnings), [true, true]);
     console.stop(&[]);
 }
