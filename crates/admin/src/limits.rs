@@ -170,7 +170,11 @@ const _: () = assert!(SELECTED_ACCOUNTS_MAX < INPUT_VALUES_MAX);
 /// How long an operation waits until an account has learnt of its new groups. After that, it responds anyway.
 pub const GROUP_UPDATE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The polling interval during [`GROUP_UPDATE_TIMEOUT`].
+/// How long an operation waits until an account has learnt of a restricted group. After that, it fails. The change
+/// may be queued behind those of thousands of other accounts.
+pub const RESTRICTION_UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The polling interval during [`GROUP_UPDATE_TIMEOUT`] and [`RESTRICTION_UPDATE_TIMEOUT`].
 pub const GROUP_UPDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// For how long the same chain of moves between groups counts as a retry.

@@ -170,6 +170,13 @@ pub struct Done {
 impl Done {
     /// The result of an operation that has no other output.
     pub const OK: OperationResult = Ok(Self { done: true, warnings: Vec::new() });
+
+    /// The result for people: this line, and then the warnings.
+    pub(crate) fn lines(&self, first: &str) -> Vec<String> {
+        let mut lines = vec![first.to_owned()];
+        lines.extend(self.warnings.iter().cloned());
+        lines
+    }
 }
 
 /// A page of a list. `P` says how to ask for the next one, and describes the page in the API.

@@ -40,9 +40,25 @@ pub(crate) async fn add(
         && generic_output::secret(output).is_none()
         && matches!(entry.metadata.effect, OperationEffect::Changes | OperationEffect::Destroys)
     {
-        page.add(TextCard { lines: lines.iter().map(|line| sentence(line)).collect() });
+        let warnings: Vec<String> = read(at(output, &["warnings"])).unwrap_or_default();
+        add_sentences(page, &lines, &warnings);
     } else {
         generic_output::add(page, entry, output);
+    }
+}
+
+/// Adds the lines of a result. Those that are among its warnings stand out.
+pub(crate) fn add_sentences(page: &mut ConsolePage, lines: &[String], warnings: &[String]) {
+    let mut others = Vec::new();
+    for line in lines {
+        if warnings.contains(line) {
+            page.add(NoticeBox::new(StatusTone::Warn, sentence(line)));
+        } else {
+            others.push(sentence(line));
+        }
+    }
+    if !others.is_empty() {
+        page.add(TextCard { lines: others });
     }
 }
 

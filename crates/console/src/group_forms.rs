@@ -52,7 +52,8 @@ pub(crate) const RESTRICT: GroupTask = switch(
     "restricted",
     "Restrict the members",
     "The members reach only the people and rooms of their own groups, from now on. They cannot create rooms, invite \
-     anybody or write to other servers. To keep a teacher in touch with them, put both into another group.",
+     anybody or write to other servers. To keep a teacher in touch with them, put both into another group. \
+     A group of everybody would let them reach everybody.",
 );
 pub(crate) const LIFT_RESTRICTION: GroupTask = switch(
     "no_restricted",

@@ -8,13 +8,14 @@ use stentor_admin::operations::group_list::GroupEntry;
 use stentor_admin::operations::group_moves::MoveAll;
 use stentor_admin::{ControlError, ControlErrorKind, Operation, OperationEntry, OperationResult};
 
+use crate::custom_output;
 use crate::forms::{self, FormOutcome, safe_return_path};
-use crate::humanize::{count, sentence, split_at_number};
+use crate::humanize::{count, split_at_number};
 use crate::inputs::first_group_entries;
 use crate::layout::{error_page, error_status};
 use crate::limits::SUGGESTED_GROUPS_MAX;
 use crate::request::{ConsoleRequest, FormValues, parse_required};
-use crate::view::{NoticeBox, PageLink, StatusTone, TextCard, address};
+use crate::view::{NoticeBox, PageLink, StatusTone, address};
 use crate::wording::error_text;
 
 /// The beginning of a field's name. The address of the row's group follows.
@@ -56,7 +57,7 @@ impl MovableGroups {
             named => named.to_owned(),
         };
         let (mut entries, has_more) = first_group_entries(request, &domain).await?;
-        entries.retain(|entry| !entry.is_directory);
+        entries.retain(GroupEntry::has_chosen_members);
         let mut addresses = HashMap::new();
         for entry in &entries {
             let known = addresses.entry(entry.name.to_lowercase());
@@ -204,15 +205,17 @@ pub(crate) async fn submit(
         Err(error) => return FormOutcome::Page(error_status(&error), Box::new(error_page("", &error))),
     };
     let mut page = forms::page(request, entry, values);
-    let lines = async {
+    let result = async {
         let input = groups.input(values)?;
-        OperationResult::Ok(input.format_output(&request.call(&input).await?))
+        let report = request.call(&input).await?;
+        OperationResult::Ok((input.format_output(&report), report.warnings))
     };
-    match lines.await.as_deref() {
-        Ok([line]) => forms::done(values, line),
-        Ok(lines) => {
+    match &result.await {
+        Ok((lines, warnings)) if warnings.is_empty() => forms::done(values, &lines.join(". ")),
+        Ok((lines, warnings)) => {
+            page.intro.clear();
             page.add(NoticeBox::new(StatusTone::Good, "Done."));
-            page.add(TextCard { lines: lines.iter().map(|line| sentence(line)).collect() });
+            custom_output::add_sentences(&mut page, lines, warnings);
             FormOutcome::Page(StatusCode::OK, Box::new(page))
         }
         Err(error) => {

@@ -1,8 +1,9 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
+use stentor_admin::operations::group_batches::ChangeMany;
 use stentor_admin::operations::group_list::{self, GroupEntry};
 use stentor_admin::operations::user_list;
-use stentor_admin::{FieldKind, InputField, OperationEntry, OperationResult};
+use stentor_admin::{FieldKind, InputField, Operation, OperationEntry, OperationResult};
 
 use crate::edits::CurrentValues;
 use crate::humanize::{label, name_order, sentence};
@@ -44,10 +45,14 @@ pub(crate) struct FormContext {
     has_more_accounts: bool,
     /// The first groups of that domain, if a field offers them.
     groups: Vec<FieldOption>,
+    /// The addresses of the groups that are not offered, because nobody chooses their members.
+    automatic_groups: Vec<String>,
     /// True if the domain has further groups.
     has_more_groups: bool,
     /// True if a field for one group is a menu.
     has_group_menus: bool,
+    /// True if the groups to tick are the form's subject, so that a person may want all of them.
+    changes_groups: bool,
     /// The fields that the form's subject makes needless.
     unused_fields: Vec<&'static str>,
     /// The current values, if the form edits some. The error says why they could not be read.
@@ -73,8 +78,10 @@ impl FormContext {
             accounts: Vec::new(),
             has_more_accounts: false,
             groups: Vec::new(),
+            automatic_groups: Vec::new(),
             has_more_groups: false,
             has_group_menus: GROUP_MENU_OPERATIONS.contains(&entry.metadata.name),
+            changes_groups: entry.metadata.name == ChangeMany::METADATA.name,
             unused_fields: Vec::new(),
             current,
         };
@@ -94,12 +101,24 @@ impl FormContext {
             (known.accounts, known.has_more_accounts) =
                 first_accounts(request, named.as_deref().unwrap_or_default()).await.unwrap_or_default();
         }
-        let is_joined = known.has_group_menus || fields.iter().any(takes_groups);
-        if is_joined || fields.iter().any(takes_optional_group) {
-            (known.groups, known.has_more_groups) =
-                first_groups(request, &known.domain, is_joined).await.unwrap_or_default();
+        let offers_groups = known.has_group_menus || fields.iter().any(takes_groups);
+        if offers_groups || fields.iter().any(takes_optional_group) {
+            known.load_groups(request, offers_groups && !known.changes_groups).await;
         }
         known
+    }
+
+    /// Reads the first groups of the domain. With `is_joined`, it offers only those that people can be added to.
+    async fn load_groups(&mut self, request: &ConsoleRequest, is_joined: bool) {
+        let (entries, has_more) = first_group_entries(request, &self.domain).await.unwrap_or_default();
+        self.has_more_groups = has_more;
+        for entry in entries {
+            if is_joined && !entry.has_chosen_members() {
+                self.automatic_groups.push(entry.group);
+            } else {
+                self.groups.push(FieldOption { value: entry.group, name: entry.name });
+            }
+        }
     }
 
     /// The current values, if the form edits some and they could be read.
@@ -154,8 +173,11 @@ impl FormContext {
             _ if takes_groups(&field) => self.groups.clone(),
             _ => Vec::new(),
         };
-        let rest: Vec<_> =
+        let mut rest: Vec<_> =
             value.lines().filter(|line| !offered.iter().any(|option| option.value == *line)).collect();
+        if current.is_some() {
+            rest.retain(|line| !self.automatic_groups.iter().any(|group| group == line));
+        }
         let with_state = |option: FieldOption| {
             let is_ticked = value.lines().any(|line| line == option.value);
             (option, is_ticked)
@@ -165,6 +187,7 @@ impl FormContext {
             menu: self.menu(&field, &value),
             groups: if takes_optional_group(&field) { self.groups.clone() } else { Vec::new() },
             cut_remark: self.cut_remark(&field),
+            offers_all: takes_account(&field) || self.changes_groups,
             value: if field.is_list { rest.join("\n") } else { value.clone() },
             boxes,
             field,
@@ -237,20 +260,6 @@ pub(crate) async fn first_group_entries(
     Ok((list.entries, list.has_more))
 }
 
-/// The first groups of a host, and whether there are more. With `is_joined`, only those that people can be added to.
-async fn first_groups(
-    request: &ConsoleRequest,
-    host: &str,
-    is_joined: bool,
-) -> OperationResult<(Vec<FieldOption>, bool)> {
-    let (mut entries, has_more) = first_group_entries(request, host).await?;
-    if is_joined {
-        entries.retain(|entry| !entry.is_directory && !entry.has_everybody);
-    }
-    let groups = entries.into_iter().map(|entry| FieldOption { value: entry.group, name: entry.name });
-    Ok((groups.collect(), has_more))
-}
-
 fn takes_groups(field: &InputField) -> bool {
     field.is_list && field.format == "group"
 }
@@ -271,6 +280,8 @@ pub(crate) struct FormInput {
     pub boxes: Vec<(FieldOption, bool)>,
     /// Set if there is more to choose than the boxes.
     pub cut_remark: Option<String>,
+    /// True if a button ticks all boxes.
+    pub offers_all: bool,
     /// The named values of which one can be chosen. Empty if the field has no such menu.
     pub menu: Vec<FieldOption>,
     /// The groups that the field suggests.

@@ -9,6 +9,7 @@ use stentor_entity_core::account_model::{DISABLED, collection};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord, MemberRecord};
 use stentor_xmpp::BareJid;
 
+use super::restrictions::everybody_warning;
 use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{DomainInput, GroupJid};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_CHARS_MAX, SEARCH_RESULTS_MAX};
@@ -107,6 +108,11 @@ impl GroupEntry {
             is_restricted: group_record.is_restricted,
             has_everybody: group_record.has_everybody,
         }
+    }
+
+    /// True if administrators choose the members, and not a directory or the rule that everybody is one.
+    pub fn has_chosen_members(&self) -> bool {
+        !self.is_directory && !self.has_everybody
     }
 
     /// The group's source, as lists show it.
@@ -221,6 +227,9 @@ pub struct GroupDetails {
     pub members: Vec<GroupMember>,
     /// The number of accounts with pending changes. Zero once all changes are applied.
     pub pending: usize,
+    /// The reasons for which a restriction that concerns the group does less than it seems to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A member of a group.
@@ -275,10 +284,17 @@ impl Operation for Show {
             members.extend(try_join_all(reads).await?);
         }
         let entry = GroupEntry::new(context, &self.group, &stored.head);
-        Ok(GroupDetails { entry, members, pending: stored.pending().count() })
+        let mut warnings = Vec::new();
+        if entry.is_restricted || entry.has_everybody {
+            warnings.extend(everybody_warning(context, self.group.domain()).await?);
+        }
+        Ok(GroupDetails { entry, members, pending: stored.pending().count(), warnings })
     }
 
-    fn format_output(&self, GroupDetails { entry, members, pending }: &GroupDetails) -> Vec<String> {
+    fn format_output(
+        &self,
+        GroupDetails { entry, members, pending, warnings }: &GroupDetails,
+    ) -> Vec<String> {
         let mut lines = vec![
             format!("group: {}", entry.group),
             format!("name: {}", entry.name),
@@ -291,6 +307,7 @@ impl Operation for Show {
         if entry.is_restricted {
             lines.push("restricted: its members reach only their own groups".to_owned());
         }
+        lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
         if !entry.has_contacts {
             lines
                 .push(format!("contact lists: none, because the group has more than {CONTACTS_MAX} members"));

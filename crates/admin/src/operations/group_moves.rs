@@ -14,8 +14,10 @@ use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use tokio::sync::Mutex;
 
+use super::groups::size_warning;
+use super::restrictions::{departure_warning, wait_for_restriction};
 use super::user_batches::{AccountBatchReport, SkippedAccount, accounts_target};
-use super::user_groups::{editable_group, size_warning};
+use super::user_groups::editable_group;
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::{AccountJid, GroupJid};
@@ -83,6 +85,12 @@ impl Operation for Move {
             }
             report.changed += 1;
         }
+        if source.head.is_restricted {
+            let moving: BTreeSet<&str> = people.iter().map(|person| person.local.as_str()).collect();
+            let departures = [(&self.from.0, Some(&self.to.0))];
+            let is_leaving = |username: &str| moving.contains(username);
+            report.warnings.extend(departure_warning(context, domain, &departures, is_leaving).await?);
+        }
         report.warnings.extend(move_people(context, &self.from, &self.to, people).await?);
         Ok(report)
     }
@@ -110,10 +118,16 @@ async fn move_people(
     if people.is_empty() {
         return Ok(None);
     }
-    let locals = people.iter().map(|person| person.local.clone()).collect();
+    let locals: Vec<String> = people.iter().map(|person| person.local.clone()).collect();
     let size = context.change_group(to, false, GroupEdit::Add(people)).await?;
+    let target = context.group(to).await?.head;
+    if target.is_restricted {
+        let accounts: Vec<BareJid> =
+            locals.iter().filter_map(|local| BareJid::new(Some(local), to.domain()).ok()).collect();
+        wait_for_restriction(context, to, &accounts).await?;
+    }
     context.change_group(from, false, GroupEdit::Remove(locals)).await?;
-    Ok(size_warning(to, size))
+    Ok(size_warning(&target.name, size))
 }
 
 /// Move whole groups
@@ -249,6 +263,9 @@ impl Operation for MoveAll {
                 "an interrupted attempt had already moved {earlier}; the others have now followed"
             ));
         }
+        let departures: Vec<_> =
+            moves.iter().skip(progress.done).map(|(from, to)| (*from, Some(*to))).collect();
+        report.warnings.extend(departure_warning(context, domain, &departures, |_| true).await?);
         for (from, to) in moves.iter().skip(progress.done) {
             let source = context.group(from).await?;
             let people: Vec<_> = source.members().map(|(local, member)| person(local, member)).collect();

@@ -1,11 +1,14 @@
 //! `stentor group`: the commands that change groups. The accounts and the room follow a moment after the response.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupMember};
 use stentor_xmpp::BareJid;
 
+use super::restrictions::{departure_warning, everybody_warning, restricted_groups};
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;
@@ -25,11 +28,19 @@ pub struct GroupSize {
     pub members: usize,
     /// False if the group is too large for its members to be added to each other's contact lists.
     pub has_contacts: bool,
+    /// Consequences for restricted accounts that the caller may not expect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl GroupSize {
     fn new(group: &GroupJid, members: usize) -> Self {
-        Self { group: group.to_string(), members, has_contacts: members <= CONTACTS_MAX }
+        Self {
+            group: group.to_string(),
+            members,
+            has_contacts: members <= CONTACTS_MAX,
+            warnings: Vec::new(),
+        }
     }
 
     async fn apply_edit(context: &AdminContext, group: &GroupJid, edit: GroupEdit) -> OperationResult<Self> {
@@ -42,8 +53,21 @@ impl GroupSize {
         let warning = format!(
             "with more than {CONTACTS_MAX} members, they are not added to each other's contact lists"
         );
-        [count].into_iter().chain((!self.has_contacts).then_some(warning)).collect()
+        let mut lines = vec![count];
+        lines.extend((!self.has_contacts).then_some(warning));
+        lines.extend(self.warnings.iter().cloned());
+        lines
     }
+}
+
+/// The warning for a group that is too large for shared contacts. `None` if it is small enough.
+pub(super) fn size_warning(name: &str, size: usize) -> Option<String> {
+    (size > CONTACTS_MAX).then(|| {
+        format!(
+            "the group \"{name}\" comes to {size} members; with more than {CONTACTS_MAX}, they are not added to each \
+             other's contact lists"
+        )
+    })
 }
 
 /// The text for the audit log.
@@ -73,23 +97,6 @@ async fn people(
         ))
     };
     people.map(|(person, account)| person.ok_or_else(|| missing(account))).collect()
-}
-
-/// A new group without flags, as a table of accounts creates it.
-pub(super) struct Create {
-    pub group: GroupJid,
-    pub members: Vec<AccountJid>,
-    pub name: Option<String>,
-    pub room: bool,
-}
-
-impl Create {
-    pub(super) async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupSize> {
-        let Self { group, members, name, room } = self;
-        CreateGroup { group: Some(group), members, name, room, ..CreateGroup::default() }
-            .run(context, caller)
-            .await
-    }
 }
 
 /// Create a group, whose members are on each other's contact lists
@@ -168,7 +175,12 @@ impl Operation for CreateGroup {
             is_restricted: self.restricted.then_some(true),
             has_everybody: self.everybody.then_some(true),
         };
-        Ok(GroupSize::new(&group, context.change_group_with_flags(&group, false, edit, flags).await?))
+        let mut size =
+            GroupSize::new(&group, context.change_group_with_flags(&group, false, edit, flags).await?);
+        if self.restricted || self.everybody {
+            size.warnings.extend(everybody_warning(context, group.domain()).await?);
+        }
+        Ok(size)
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
@@ -262,8 +274,15 @@ impl Operation for Remove {
             };
             local.map(str::to_owned).ok_or_else(missing)
         };
-        let locals = self.members.iter().map(local).collect::<OperationResult<_>>()?;
-        GroupSize::apply_edit(context, group, GroupEdit::Remove(locals)).await
+        let locals: BTreeSet<String> = self.members.iter().map(local).collect::<OperationResult<_>>()?;
+        let mut warnings = Vec::new();
+        if stored.head.is_restricted {
+            let is_leaving = |username: &str| locals.contains(username);
+            warnings
+                .extend(departure_warning(context, group.domain(), &[(&group.0, None)], is_leaving).await?);
+        }
+        let size = GroupSize::apply_edit(context, group, GroupEdit::Remove(Vec::from_iter(locals))).await?;
+        Ok(GroupSize { warnings, ..size })
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
@@ -312,6 +331,35 @@ fn switch(is_on: bool, is_off: bool) -> Option<bool> {
 }
 
 impl Change {
+    /// An input that changes nothing in this group.
+    pub(super) fn nothing(group: GroupJid) -> Self {
+        Self {
+            group,
+            name: None,
+            room: false,
+            no_room: false,
+            restricted: false,
+            no_restricted: false,
+            everybody: false,
+            no_everybody: false,
+        }
+    }
+
+    /// Makes the change, without looking for its consequences.
+    pub(super) async fn apply(&self, context: &AdminContext) -> OperationResult<()> {
+        let has_room = switch(self.room, self.no_room);
+        if self.room {
+            context.require_served(self.group.domain())?;
+            context.check_room_available(&self.group).await?;
+        }
+        let flags = self.flags();
+        // A directory has no say in the restriction, so that can be changed for its groups too.
+        let is_only_restriction = self.name.is_none() && has_room.is_none() && flags.has_everybody.is_none();
+        let is_directory = is_only_restriction && context.group(&self.group).await?.head.is_directory;
+        let edit = GroupEdit::Configure { name: self.name.clone(), has_room };
+        context.change_group_with_flags(&self.group, is_directory, edit, flags).await.map(drop)
+    }
+
     fn flags(&self) -> GroupFlags {
         GroupFlags {
             is_restricted: switch(self.restricted, self.no_restricted),
@@ -362,22 +410,22 @@ impl Operation for Change {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let has_room = switch(self.room, self.no_room);
-        if self.room {
-            context.require_served(self.group.domain())?;
-            context.check_room_available(&self.group).await?;
+        self.apply(context).await?;
+        let domain = self.group.domain();
+        let mut warnings = Vec::new();
+        if self.restricted || self.everybody {
+            warnings.extend(everybody_warning(context, domain).await?);
         }
-        let flags = self.flags();
-        // A directory has no say in the restriction, so that can be changed for its groups too.
-        let is_only_restriction = self.name.is_none() && has_room.is_none() && flags.has_everybody.is_none();
-        let is_directory = is_only_restriction && context.group(&self.group).await?.head.is_directory;
-        let edit = GroupEdit::Configure { name: self.name, has_room };
-        context.change_group_with_flags(&self.group, is_directory, edit, flags).await?;
-        Done::OK
+        if self.no_everybody
+            && restricted_groups(context, domain).await?.iter().any(|group| *group != self.group.0)
+        {
+            warnings.push("the members stay, so restricted accounts still reach all of them".to_owned());
+        }
+        Ok(Done { done: true, warnings })
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the group is changed".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        done.lines("the group is changed")
     }
 }
 

@@ -20,6 +20,7 @@ pub mod devices;
 pub mod dns;
 pub mod domains;
 pub mod files;
+pub mod group_batches;
 pub mod group_list;
 pub mod group_moves;
 mod group_names;
@@ -44,6 +45,7 @@ pub mod push_apps;
 pub mod push_registration;
 pub mod report_details;
 pub mod reports;
+mod restrictions;
 pub mod room_declaration;
 pub mod room_defaults;
 pub mod room_members;
@@ -142,6 +144,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<group_moves::Move>(),
     OperationEntry::new::<group_moves::MoveAll>(),
     OperationEntry::new::<groups::Change>(),
+    OperationEntry::new::<group_batches::ChangeMany>(),
     OperationEntry::new::<groups::Delete>(),
     OperationEntry::new::<group_list::List>(),
     OperationEntry::new::<group_list::Search>(),

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord, StoredGroup};
+use stentor_entity_core::groups::{GroupRecord, StoredGroup};
 use stentor_xmpp::BareJid;
 
 use super::account_sheet::{GROUP_SEPARATORS, SheetRow};
 use super::bulk::BadRow;
-use super::groups;
+use super::groups::{self, CreateGroup, size_warning};
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, GroupJid};
 use crate::limits::{GROUP_NAME_PARTS_MAX, TABLE_GROUPS_MAX};
@@ -126,16 +126,6 @@ impl DomainGroups {
 /// The name of the new group that a cell gives by its name or its address.
 pub(super) fn new_group_name(cell: &str) -> String {
     cell.split('@').next().unwrap_or_default().to_owned()
-}
-
-/// The warning for a group that is too large for shared contacts. `None` if it is small enough.
-pub(super) fn size_warning(name: &str, size: usize) -> Option<String> {
-    (size > CONTACTS_MAX).then(|| {
-        format!(
-            "the group \"{name}\" comes to {size} members; with more than {CONTACTS_MAX}, they are not added to each \
-             other's contact lists"
-        )
-    })
 }
 
 struct SheetGroup {
@@ -267,7 +257,12 @@ impl SheetGroup {
                 Ok(size.members.saturating_sub(stored.head.size))
             }
             Err(error) if error.kind == ControlErrorKind::NotFound => {
-                let create = groups::Create { group, members, name: Some(self.name.clone()), room: false };
+                let create = CreateGroup {
+                    group: Some(group),
+                    members,
+                    name: Some(self.name.clone()),
+                    ..CreateGroup::default()
+                };
                 Ok(create.run(context, caller).await?.members)
             }
             Err(error) => Err(error),

@@ -105,9 +105,7 @@ impl Operation for Onboard {
         context.require_served(&domain)?;
         let jid = AccountJid(self.address(context, &domain).await?);
         let groups: Vec<BareJid> = self.groups.into_iter().map(|group| group.0).collect();
-        for group in &groups {
-            user_groups::editable_group(context, group, &domain).await?;
-        }
+        let groups = user_groups::groups_to_join(context, groups, &domain).await?;
         users::Add { jid: jid.clone(), password: self.password, no_password: false }
             .run(context, caller)
             .await?;

@@ -16,9 +16,11 @@ use stentor_entity_core::protocol::accounts::{RestoreAccount, TrashAccount};
 use stentor_jobs::trash::{FormerMembership, TrashEntry};
 use stentor_xmpp::BareJid;
 
+use super::groups::size_warning;
 use super::owned_rooms;
+use super::restrictions::wait_for_restriction;
 use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
-use super::user_groups::{existing_group, groups_of, size_warning, wait_for_groups};
+use super::user_groups::{existing_group, groups_of, has_chosen_members, wait_for_groups};
 use super::user_selection::check_search_text;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
@@ -96,7 +98,8 @@ impl Operation for Trash {
     }
 }
 
-/// Reads each of the accounts' groups once. `groups` has those of each account. A directory keeps its own members.
+/// Reads each of the accounts' groups once. `groups` has those of each account. The groups of a directory and
+/// those of everybody keep their members.
 async fn read_memberships(
     context: &AdminContext,
     accounts: &[AccountJid],
@@ -111,7 +114,7 @@ async fn read_memberships(
     let mut memberships = Memberships::new();
     for (group, members) in by_group {
         let Some(stored) = existing_group(context, &group).await? else { continue };
-        if stored.head.is_directory {
+        if !has_chosen_members(&stored.head) {
             continue;
         }
         for account in members {
@@ -255,20 +258,32 @@ async fn rejoin_groups(
             warnings.push(format!("the group {group} was deleted meanwhile, so nobody has returned to it"));
             continue;
         };
-        members.retain(|(account, _)| stored.member(account.local().unwrap_or_default()).is_none());
-        if members.is_empty() {
-            continue;
+        // An interrupted attempt may have added some of them already.
+        let mut returning: Vec<BareJid> = Vec::new();
+        for (account, _) in members
+            .extract_if(.., |(account, _)| stored.member(account.local().unwrap_or_default()).is_some())
+        {
+            returning.push(account.clone());
         }
         let accounts: Vec<&BareJid> = members.iter().map(|(account, _)| *account).collect();
         let mut people = Vec::new();
         for (person, (account, membership)) in
             context.resolve_members(&group, &accounts).await?.into_iter().zip(members)
         {
-            people.extend(person.map(|person| NewGroupMember { name: membership.name.clone(), ..person }));
-            rejoined.entry(account.clone()).or_default().push(group.clone());
+            let Some(person) = person else { continue };
+            people.push(NewGroupMember { name: membership.name.clone(), ..person });
+            returning.push(account.clone());
         }
-        let size = context.change_group(&group, false, GroupEdit::Add(people)).await?;
-        warnings.extend(size_warning(&group, size));
+        if !people.is_empty() {
+            let size = context.change_group(&group, false, GroupEdit::Add(people)).await?;
+            warnings.extend(size_warning(&stored.head.name, size));
+        }
+        if stored.head.is_restricted {
+            wait_for_restriction(context, &group, &returning).await?;
+        }
+        for account in returning {
+            rejoined.entry(account).or_default().push(group.clone());
+        }
     }
     Ok(rejoined)
 }

@@ -11,7 +11,7 @@ use stentor_admin::operations::{
 use stentor_admin::operations::{group_moves, user_groups, user_onboarding};
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
-use super::{ACCOUNTS, GROUPS, account_list, deleted_accounts, rooms};
+use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, rooms};
 use crate::export::export_url;
 use crate::humanize::{ago, duration, number, sentence, time};
 use crate::inputs::first_group_entries;
@@ -36,7 +36,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         if host.is_empty() { "Accounts".to_owned() } else { format!("Accounts of {host}") },
     );
     page.set_actions([
-        Some(PageLink::new("Export CSV", export_url(&user_list::List::METADATA, &[("host", host)]))),
+        Some(PageLink::new("Export CSV", export_address(request, host).await)),
         request.action("Import CSV", &sheet::Import::METADATA, &[("host", host)]),
         request.action("Create an account", &user_onboarding::Onboard::METADATA, &[("host", host)]),
         request
@@ -48,6 +48,18 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     page.actions.splice(0..0, moves.into_iter().chain(deleted));
     account_list::add(&mut page, request).await?;
     Ok(page)
+}
+
+/// The address of the list that "Import CSV" reads. A person who may not see names gets the bare accounts.
+async fn export_address(request: &ConsoleRequest, host: &str) -> String {
+    if !request.may_call(&sheet::Export::METADATA) {
+        export_url(&user_list::List::METADATA, &[("host", host)])
+    } else if host.is_empty() && request.domains().await.len() > 1 {
+        // Each list is for one domain, which that page lets the person choose.
+        SPREADSHEET.to_owned()
+    } else {
+        export_url(&sheet::Export::METADATA, &[("host", host)])
+    }
 }
 
 pub(super) fn state(is_disabled: bool, is_online: bool) -> TableCell {

@@ -1,12 +1,12 @@
 //! The list of groups, and one group with its members.
 
 use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry, GroupMember};
-use stentor_admin::operations::{announce, groups, invitations};
+use stentor_admin::operations::{announce, group_batches, groups, invitations};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{GROUPS, ROOMS, accounts};
 use crate::group_forms::{self, GroupTask, TASK_FIELD};
-use crate::humanize::{capital, number};
+use crate::humanize::{capital, number, sentence};
 use crate::limits::PAGE_ROWS;
 use crate::people::with_people;
 use crate::request::{ConsoleRequest, parse_optional};
@@ -23,9 +23,12 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let table = results(request, text, host).await?;
     let mut page = ConsolePage::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
-    page.set_actions([request
-        .action("Create a group", &groups::CreateGroup::METADATA, &[("host", host)])
-        .map(PageLink::main)]);
+    page.set_actions([
+        request.action("Change several groups", &group_batches::ChangeMany::METADATA, &[("_domain", host)]),
+        request
+            .action("Create a group", &groups::CreateGroup::METADATA, &[("host", host)])
+            .map(PageLink::main),
+    ]);
     page.add(SearchForm {
         text: text.to_owned(),
         domain: host.to_owned(),
@@ -85,13 +88,16 @@ fn room(entry: &GroupEntry) -> TableCell {
 pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> OperationResult<ConsolePage> {
     request.caller.require_role(&group_list::Show::METADATA)?;
     let input = group_list::Show { group: group.parse().map_err(|_| group_forms::no_such_group(group))? };
-    let GroupDetails { entry, members, pending } = request.call(&input).await?;
+    let GroupDetails { entry, members, pending, warnings } = request.call(&input).await?;
     let host = input.group.domain();
     let list = address(GROUPS, &[("domain", host)]);
     let mut page = ConsolePage::new(GROUPS, &entry.name);
     page.back = Some(PageLink::new("Groups", &list));
     page.intro.clone_from(&entry.group);
     page.actions = main_actions(request, &entry, host);
+    for warning in &warnings {
+        page.add(NoticeBox::new(StatusTone::Warn, sentence(warning)));
+    }
     if !entry.has_contacts {
         page.add(NoticeBox::new(
             StatusTone::Warn,
@@ -121,15 +127,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
     Ok(page)
 }
 
-/// True if administrators choose the members, and not a directory or the rule that everybody is one.
-fn has_chosen_members(entry: &GroupEntry) -> bool {
-    !entry.is_directory && !entry.has_everybody
-}
-
 fn main_actions(request: &ConsoleRequest, entry: &GroupEntry, host: &str) -> Vec<PageLink> {
     let group = [("group", entry.group.as_str())];
     let mut actions = Vec::new();
-    if has_chosen_members(entry) && request.may_call(&groups::Add::METADATA) {
+    if entry.has_chosen_members() && request.may_call(&groups::Add::METADATA) {
         actions.extend(request.action("Add members", &groups::Add::METADATA, &group).map(PageLink::main));
         let values = [("host", host), ("groups", entry.group.as_str())];
         actions.extend(request.action("Invite", &invitations::Invite::METADATA, &values));
@@ -175,7 +176,7 @@ fn member_table(request: &ConsoleRequest, entry: &GroupEntry, members: &[GroupMe
             TableCell::badge("Enabled", StatusTone::Plain)
         };
         let values = [("group", entry.group.as_str()), ("members", member.jid.as_str())];
-        let remove = if has_chosen_members(entry) {
+        let remove = if entry.has_chosen_members() {
             request.action("Remove", &groups::Remove::METADATA, &values)
         } else {
             None

@@ -83,7 +83,7 @@ fn group_of_everybody_follows_the_accounts_and_warns_while_it_is_too_large() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
     import(0..501);
-    assert!(console.get(&login, "do/group.create").body.contains("Only the first 200 are listed"));
+    assert!(console.get(&login, "do/group.create").body.contains("Only the first 200 accounts are listed"));
     let created = server.run_json(&["group", "create", "--name", "Everybody", "--everybody"]);
     assert_eq!(created["group"], ALL);
     let size = created["members"].as_u64().unwrap() as usize;

@@ -45,6 +45,7 @@ mod push;
 mod released;
 mod reloads;
 mod report_pages;
+mod restricted_groups;
 mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;

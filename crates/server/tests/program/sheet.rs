@@ -12,7 +12,7 @@ const SCHOOL: &str = "\u{feff}Pupils 2026;;;\r\n;;;\r\nName;First name;Groups;Pa
     Doe;Dora;Class 5a;a long password\r\n;;;\r\n";
 
 /// Runs `sheet import`, and returns its report, or else its error.
-fn import(server: &CheckedServer, file: &str, options: &[&str]) -> Value {
+pub(crate) fn import(server: &CheckedServer, file: &str, options: &[&str]) -> Value {
     let output =
         server.command_with(&[&["sheet", "import", "-", "--json"], options].concat(), file.as_bytes());
     let printed = [output.stdout, output.stderr].concat();
@@ -21,7 +21,7 @@ fn import(server: &CheckedServer, file: &str, options: &[&str]) -> Value {
 
 /// Applies a file after its preview, checks that both report the same and that nothing is left to do.
 #[track_caller]
-fn apply(server: &CheckedServer, file: &str, options: &[&str]) -> Value {
+pub(crate) fn apply(server: &CheckedServer, file: &str, options: &[&str]) -> Value {
     let mut preview = import(server, file, options);
     let code = preview["code"].as_str().unwrap_or_else(|| panic!("{preview}")).to_owned();
     let applied = import(server, file, &[options, &["--apply", &code]].concat());
@@ -43,7 +43,7 @@ fn usernames(people: &Value) -> Vec<&str> {
     people.map(|person| person["jid"].as_str().unwrap().split('@').next().unwrap()).collect()
 }
 
-fn export(server: &CheckedServer) -> String {
+pub(crate) fn export(server: &CheckedServer) -> String {
     String::from_utf8(server.command(&["sheet", "export"]).stdout).unwrap()
 }
 

@@ -7,6 +7,7 @@ use stentor_engine::EntityKey;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX};
 use stentor_entity_core::protocol::invitations::CreateInvitation;
+use stentor_xmpp::BareJid;
 
 use super::current::{CurrentPeople, PersonState};
 use super::plan::SheetPlan;
@@ -16,6 +17,7 @@ use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONT
 use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
 use crate::operations::invited_groups::group_reference;
+use crate::operations::restrictions::wait_for_restriction;
 use crate::operations::{bulk, groups, profiles, users};
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
 
@@ -32,7 +34,11 @@ pub(super) async fn apply(
         plan.changed.iter().partition(|person| plan.is_invited(person));
     for (id, name) in &plan.new_groups {
         let group = GroupJid(current.group_address(id)?);
-        let create = groups::Create { group, members: Vec::new(), name: Some(name.clone()), room: false };
+        let create = groups::CreateGroup {
+            group: Some(group),
+            name: Some(name.clone()),
+            ..groups::CreateGroup::default()
+        };
         create.run(context, caller).await?;
     }
     import.create_accounts(&accounts).await?;
@@ -113,18 +119,33 @@ impl SheetImport<'_> {
                 }
             }
         }
-        for (id, members) in joining {
-            let size = self.current.groups.get(id).map_or(0, |head| head.size);
-            if size + members.len() > MEMBERS_MAX
-                && let Some(usernames) = leaving.remove(id)
-            {
+        let (fitting, crowded): (Vec<_>, Vec<_>) = joining.into_iter().partition(|(id, members)| {
+            self.current.groups.get(*id).map_or(0, |head| head.size) + members.len() <= MEMBERS_MAX
+        });
+        for (id, members) in fitting {
+            self.add_members(id, members).await?;
+        }
+        // A full group has to lose members first. They have joined their other groups by now.
+        for (id, members) in crowded {
+            if let Some(usernames) = leaving.remove(id) {
                 self.remove_members(id, usernames).await?;
             }
-            let group = GroupJid(self.current.group_address(id)?);
-            groups::Add { group, members, name: None }.run(self.context, self.caller).await?;
+            self.add_members(id, members).await?;
         }
         for (id, usernames) in leaving {
             self.remove_members(id, usernames).await?;
+        }
+        Ok(())
+    }
+
+    async fn add_members(&self, id: &str, members: Vec<AccountJid>) -> OperationResult<()> {
+        let group = self.current.group_address(id)?;
+        let accounts: Vec<BareJid> = members.iter().map(|member| member.0.clone()).collect();
+        groups::Add { group: GroupJid(group.clone()), members, name: None }
+            .run(self.context, self.caller)
+            .await?;
+        if self.current.is_restricted(id) {
+            wait_for_restriction(self.context, &group, &accounts).await?;
         }
         Ok(())
     }

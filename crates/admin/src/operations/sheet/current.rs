@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::profile::ProfileSummary;
-use stentor_entity_core::account_model::{DISABLED, collection};
+use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
 use stentor_entity_core::admin_tasks::InvitationSummary;
 use stentor_entity_core::groups::GroupRecord;
 use stentor_xmpp::BareJid;
@@ -14,6 +14,7 @@ use crate::limits::{SHEET_PEOPLE_MAX, TABLE_GROUPS_MAX, WALK_PAGE_SIZE};
 use crate::operations::invitation_list::all_invitations;
 use crate::operations::invited_groups::{is_reference_to, stored_references};
 use crate::operations::sheet_groups::DomainGroups;
+use crate::operations::user_groups::has_chosen_members;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// The list of a domain's people.
@@ -21,6 +22,10 @@ pub(super) struct CurrentPeople {
     pub(super) host: BareJid,
     /// The people, by username.
     pub(super) people: BTreeMap<String, CurrentPerson>,
+    /// The usernames of the deleted accounts that can still be restored. They are not among the people.
+    pub(super) deleted: BTreeSet<String>,
+    /// The usernames of those whom a group restricts whose members a spreadsheet does not change.
+    pub(super) always_restricted: BTreeSet<String>,
     /// The groups, by id.
     pub(super) groups: BTreeMap<String, GroupRecord>,
     /// The ids of the invitations that reserve a username but did not come from a spreadsheet, by that username.
@@ -31,7 +36,7 @@ pub(super) struct CurrentPeople {
 pub(super) struct CurrentPerson {
     pub(super) jid: BareJid,
     pub(super) name: Option<String>,
-    /// The ids of the person's groups, without those that [`is_listed`] leaves out.
+    /// The ids of the person's groups, without those of a directory and those of everybody.
     pub(super) groups: BTreeSet<String>,
     pub(super) state: PersonState,
 }
@@ -45,11 +50,6 @@ pub(super) enum PersonState {
     },
     /// An import has invited the person.
     Invited { id: String, token: String, ends: u64 },
-}
-
-/// True if a spreadsheet lists and changes the members of this group.
-pub(super) fn is_listed(group: &GroupRecord) -> bool {
-    !group.is_directory
 }
 
 impl CurrentPerson {
@@ -71,7 +71,14 @@ impl CurrentPeople {
             return Err(too_large(domain, TABLE_GROUPS_MAX, "groups"));
         }
         let groups = groups.into_iter().collect();
-        let mut list = Self { host, people: BTreeMap::new(), groups, single_invitations: BTreeMap::new() };
+        let mut list = Self {
+            host,
+            people: BTreeMap::new(),
+            deleted: BTreeSet::new(),
+            always_restricted: BTreeSet::new(),
+            groups,
+            single_invitations: BTreeMap::new(),
+        };
         // The invitations are read first, so that somebody who uses one meanwhile is not missed.
         let invitations = all_invitations(context, &list.host, None).await?;
         list.read_accounts(context).await?;
@@ -93,8 +100,13 @@ impl CurrentPeople {
             listed.iter().filter_map(|owner| BareJid::parse(&owner.address).ok()).collect();
         for batch in accounts.chunks(WALK_PAGE_SIZE) {
             let people = try_join_all(batch.iter().map(|account| read_account(context, account))).await?;
-            for person in people.into_iter().flatten() {
-                self.people.insert(person.jid.local().unwrap_or_default().to_owned(), person);
+            for (person, is_deleted) in people.into_iter().flatten() {
+                let username = person.jid.local().unwrap_or_default().to_owned();
+                if is_deleted {
+                    self.deleted.insert(username);
+                } else {
+                    self.people.insert(username, person);
+                }
             }
         }
         Ok(())
@@ -102,12 +114,14 @@ impl CurrentPeople {
 
     async fn read_members(&mut self, context: &AdminContext) -> OperationResult<()> {
         for (id, head) in &self.groups {
-            if !is_listed(head) {
+            if !has_chosen_members(head) && !head.is_restricted {
                 continue;
             }
             let stored = context.group(&self.group_address(id)?).await?;
             for (username, _) in stored.members() {
-                if let Some(person) = self.people.get_mut(username) {
+                if !has_chosen_members(head) {
+                    self.always_restricted.insert(username.clone());
+                } else if let Some(person) = self.people.get_mut(username) {
                     person.groups.insert(id.clone());
                 }
             }
@@ -118,7 +132,10 @@ impl CurrentPeople {
     fn add_invited(&mut self, invitation: InvitationSummary) {
         let mut groups = BTreeSet::new();
         for (id, reference) in stored_references(&invitation) {
-            if self.groups.get(id).is_some_and(|head| is_reference_to(reference, id, head) && is_listed(head))
+            if self
+                .groups
+                .get(id)
+                .is_some_and(|head| is_reference_to(reference, id, head) && has_chosen_members(head))
             {
                 groups.insert(id.to_owned());
             }
@@ -133,6 +150,11 @@ impl CurrentPeople {
         };
         let state = PersonState::Invited { id, token, ends };
         self.people.entry(username).or_insert(CurrentPerson { jid, name: full_name, groups, state });
+    }
+
+    /// True if the group with this id exists and is restricted.
+    pub(super) fn is_restricted(&self, id: &str) -> bool {
+        self.groups.get(id).is_some_and(|head| head.is_restricted)
     }
 
     /// The address of the group with this id.
@@ -152,20 +174,29 @@ fn too_large(domain: &str, limit: usize, things: &str) -> ControlError {
     ))
 }
 
-/// Reads an account without its groups. `None` if it was just removed.
-async fn read_account(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<CurrentPerson>> {
+/// Reads an account without its groups, and whether it waits to be erased. `None` if it was just erased.
+async fn read_account(
+    context: &AdminContext,
+    jid: &BareJid,
+) -> OperationResult<Option<(CurrentPerson, bool)>> {
     let mut queries = ProfileSummary::queries();
     queries.push(StoreQuery::Record { collection: collection::STATE, key: DISABLED.into() });
     let mut results = context.read_with_retry(&EntityKey::User(jid.clone()), queries).await?;
-    let is_disabled = matches!(results.pop(), Some(QueryResult::Record(Some(_))));
+    let (is_disabled, is_deleted) = match results.pop() {
+        Some(QueryResult::Record(Some(record))) => {
+            (true, DisabledRecord::recover(&record.value).deletion.is_some())
+        }
+        _ => (false, false),
+    };
     let Some(ProfileSummary { full_name, nickname, .. }) = ProfileSummary::read(results) else {
         return Ok(None);
     };
     let has_own_nickname = full_name.is_some() && nickname.is_some() && nickname != full_name;
-    Ok(Some(CurrentPerson {
+    let person = CurrentPerson {
         jid: jid.clone(),
         name: full_name.or(nickname),
         groups: BTreeSet::new(),
         state: PersonState::Account { is_disabled, has_own_nickname },
-    }))
+    };
+    Ok(Some((person, is_deleted)))
 }

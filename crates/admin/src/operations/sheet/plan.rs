@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use futures_util::future::try_join_all;
 use stentor_config::RegistrationPolicy;
 use stentor_entity_core::groups::MEMBERS_MAX;
+use stentor_jobs::health::summarize_names;
 
 use super::current::{CurrentPeople, CurrentPerson};
 use super::report::{SheetMove, SheetNewcomer, SheetPerson, SheetRename, SheetReport};
@@ -13,8 +14,9 @@ use crate::cli::plural;
 use crate::limits::{BAD_ROWS_MAX, INVITATION_GROUPS_MAX, WALK_PAGE_SIZE};
 use crate::operations::account_sheet::AccountSheet;
 use crate::operations::bulk::{BadRow, check_password};
+use crate::operations::groups::size_warning;
 use crate::operations::invitations::check_name_registrable;
-use crate::operations::sheet_groups::size_warning;
+use crate::operations::restrictions::lifted_warning;
 use crate::operations::users::spelling_warning;
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationResult};
 
@@ -106,6 +108,7 @@ impl<'a> SheetPlan<'a> {
         let absent = absent.map(|(_, person)| person).filter(|person| !person.is_disabled()).collect();
         plan.choose_missing(context, absent, disables_missing).await?;
         plan.check_group_sizes(current)?;
+        plan.warn_about_restrictions(current);
         plan.bad.sort_by_key(|row| row.line);
         Ok(plan)
     }
@@ -298,6 +301,27 @@ impl<'a> SheetPlan<'a> {
         }
         self.warnings.extend(warnings);
         Ok(())
+    }
+
+    /// Warns of the people who lose their restriction, and of new groups in a domain that restricts others.
+    fn warn_about_restrictions(&mut self, current: &CurrentPeople) {
+        let mut lifted = Vec::new();
+        for person in &self.changed {
+            let stays_restricted = current.always_restricted.contains(person.username())
+                || person.groups.iter().any(|id| current.is_restricted(id));
+            if !stays_restricted && person.left_groups().any(|id| current.is_restricted(id)) {
+                lifted.push(person.jid.to_string());
+            }
+        }
+        self.warnings.extend(lifted_warning(&lifted));
+        if !self.new_groups.is_empty() && current.groups.values().any(|head| head.is_restricted) {
+            let names: Vec<String> = self.new_groups.values().map(|name| format!("“{name}”")).collect();
+            self.warnings.push(format!(
+                "new groups are not restricted: {}. If their members are to be restricted, create them as restricted \
+                 groups before the import",
+                summarize_names(&names)
+            ));
+        }
     }
 
     fn group_name(&self, current: &CurrentPeople, id: &str) -> String {

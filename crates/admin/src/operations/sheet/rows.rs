@@ -6,13 +6,14 @@ use stentor_entity_core::account_model::profile::single_line;
 use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_xmpp::{BareJid, prepare_localpart};
 
-use super::current::{CurrentPeople, CurrentPerson, is_listed};
+use super::current::{CurrentPeople, CurrentPerson};
 use crate::groups::check_name;
 use crate::inputs::username_for;
 use crate::limits::TABLE_GROUPS_MAX;
 use crate::operations::account_sheet::SheetRow;
 use crate::operations::invitations::invalid_username;
 use crate::operations::sheet_groups::{DomainGroups, new_group_name};
+use crate::operations::user_groups::has_chosen_members;
 
 /// A row, with the person that it means.
 pub(super) struct ListedPerson<'a> {
@@ -121,6 +122,13 @@ impl<'a> RowReader<'a> {
                  \"Username\"; otherwise remove one of the rows"
             ));
         }
+        if self.current.deleted.contains(username) {
+            return Err(
+                "this account is deleted. Restore it under “Deleted accounts” or with `stentor user restore`, or remove \
+                 the row. Another person with this name needs a username of their own"
+                    .to_owned(),
+            );
+        }
         let current = self.current.people.get(username);
         let old_name = current.and_then(|person| person.name.as_deref());
         let is_renamed =
@@ -156,7 +164,7 @@ impl<'a> RowReader<'a> {
             let group = self.lookup.resolve(name).ok_or_else(invalid)?;
             let id = group.local().unwrap_or_default().to_owned();
             match self.current.groups.get(&id) {
-                Some(head) if !is_listed(head) => {
+                Some(head) if !has_chosen_members(head) => {
                     return Err(format!(
                         "the members of \"{name}\" are kept automatically; remove it from the row"
                     ));

@@ -9,7 +9,7 @@ use stentor_admin::operations::invitations::{self, InvitationDetails, Invite};
 use stentor_admin::{AdminRole, CallerIdentity, ControlError, Operation, OperationResult, qr};
 
 use super::{DomainChoice, FormResponse, error_notice, parse_days};
-use crate::humanize::count;
+use crate::humanize::{count, name_order};
 use crate::layout::error_status;
 use crate::pages::INVITATIONS;
 use crate::request::{ConsoleRequest, FormValues, parse_optional};
@@ -83,10 +83,9 @@ async fn joinable_groups(request: &ConsoleRequest, host: &str) -> OperationResul
     loop {
         let page = request.call(&input).await?;
         input.after = page.entries.last().and_then(|last| last.group.parse().ok());
-        // The directory decides who is in its groups.
-        joinable.extend(page.entries.into_iter().filter(|group| !group.is_directory));
+        joinable.extend(page.entries.into_iter().filter(GroupEntry::has_chosen_members));
         if !page.has_more || input.after.is_none() {
-            joinable.sort_by_cached_key(|group| group.name.to_lowercase());
+            joinable.sort_by_cached_key(|group| name_order(&group.name));
             return Ok(joinable);
         }
     }

@@ -18,11 +18,10 @@ pub(super) use invitation_list::invitation_list;
 pub(super) use sheet_form::spreadsheet;
 
 use crate::forms::FormOutcome;
-use crate::humanize::sentence;
 use crate::layout::{error_page, error_status};
 use crate::request::{ConsoleRequest, FormValues};
-use crate::titles::without_command_hint;
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, address};
+use crate::wording::error_text;
 
 const INVITE: &str = invitations::Invite::METADATA.name;
 const REVOKE: &str = Revoke::METADATA.name;
@@ -99,5 +98,5 @@ fn parse_days(values: &FormValues, default: u16) -> OperationResult<u16> {
 }
 
 fn error_notice(error: &ControlError) -> NoticeBox {
-    NoticeBox::new(StatusTone::Bad, sentence(without_command_hint(&error.message)))
+    NoticeBox::new(StatusTone::Bad, error_text(error, &[]))
 }

@@ -1,0 +1,108 @@
+//! `stentor group change-many`: the same change for many groups, such as all classes of a school.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::groups::Change;
+use super::restrictions::everybody_warning;
+use crate::audit::list_addresses;
+use crate::cli::plural;
+use crate::groups::source_conflict_error;
+use crate::inputs::GroupJid;
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
+
+/// Change several groups
+///
+/// Each of them gets a room, is restricted, or both. Their other settings stay as they are.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeMany {
+    /// The groups to change
+    #[arg(required = true)]
+    pub groups: Vec<GroupJid>,
+    /// Create a members-only room for each group that has none
+    #[arg(long)]
+    #[serde(default)]
+    pub room: bool,
+    /// Let the members reach only the people and rooms of their own groups
+    #[arg(long)]
+    #[serde(default)]
+    pub restricted: bool,
+}
+
+impl ChangeMany {
+    fn domains(&self) -> BTreeSet<&str> {
+        self.groups.iter().map(|group| group.domain()).collect()
+    }
+
+    /// Refuses a group that cannot be changed as requested.
+    async fn check(&self, context: &AdminContext, group: &GroupJid) -> OperationResult<()> {
+        let is_directory = context.group(group).await?.head.is_directory;
+        if !self.room {
+            return Ok(());
+        }
+        if is_directory {
+            return Err(source_conflict_error(group, false));
+        }
+        context.check_room_available(group).await
+    }
+}
+
+impl Operation for ChangeMany {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("group.change-many", AdminRole::Administer, OperationEffect::Changes)
+            .long_running()
+            .large_input();
+    type Output = Done;
+
+    fn target(&self) -> OperationTarget {
+        let addresses: Vec<&str> = self.groups.iter().map(|group| group.as_str()).collect();
+        let change = if self.restricted { "restricted" } else { "with a room" };
+        let target = self.domains().into_iter().fold(OperationTarget::server(), OperationTarget::with_domain);
+        target.detail(format!("{change}: {}", list_addresses(&addresses)))
+    }
+
+    fn validate(&self) -> OperationResult<()> {
+        if self.groups.is_empty() {
+            return Err(ControlError::bad_request("choose at least one group"));
+        }
+        if !self.room && !self.restricted {
+            return Err(ControlError::bad_request(
+                "nothing to change: choose a room, the restriction, or both",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+        for group in &self.groups {
+            self.check(context, group).await?;
+        }
+        for (index, group) in self.groups.iter().enumerate() {
+            let change =
+                Change { room: self.room, restricted: self.restricted, ..Change::nothing(group.clone()) };
+            change.apply(context).await.map_err(|error| {
+                let message = format!("{group} and the groups after it were not changed: {error}");
+                ControlError { message, ..error }
+            })?;
+            caller.report_progress(format!("{} of {} groups", index + 1, self.groups.len()));
+        }
+        let mut warnings = Vec::new();
+        if self.restricted {
+            for domain in self.domains() {
+                warnings.extend(everybody_warning(context, domain).await?);
+            }
+        }
+        Ok(Done { done: true, warnings })
+    }
+
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        done.lines(&format!("changed {}", plural(self.groups.len(), "group")))
+    }
+}
