@@ -83,6 +83,16 @@ function reuseAnnouncementFeeds(api, { exports }) {
   };
 }
 
+// Calls `onEvent` with each message that has a PubSub event, also after a reconnection.
+function listenToEvents(api, onEvent) {
+  for (const event of ["connected", "reconnected"]) {
+    api.listen.on(event, () => api.connection.get().addHandler((message) => {
+      onEvent(message);
+      return true;
+    }, `${Strophe.NS.PUBSUB}#event`, "message"));
+  }
+}
+
 // Converse takes names from vCards, and keeps each vCard for ever.
 function refreshNames(api, { state }) {
   // A stored vCard is read again when its owner is first shown on this page.
@@ -105,12 +115,27 @@ function refreshNames(api, { state }) {
     if (nickname !== (vcard.get("nickname") ?? "")) await api.vcard.update(jid);
   }
   api.listen.on("addClientFeatures", () => api.disco.own.features.add(`${NICKNAME}+notify`));
-  for (const event of ["connected", "reconnected"]) {
-    api.listen.on(event, () => api.connection.get().addHandler((message) => {
-      onNickname(message);
-      return true;
-    }, `${Strophe.NS.PUBSUB}#event`, "message"));
+  listenToEvents(api, onNickname);
+}
+
+// A group's room comes and goes with its bookmark (XEP-0402). Converse reads that node, but asks only for the events of an older one,
+// and ignores removals.
+function followBookmarks(api, { state }) {
+  async function onEvent(message) {
+    const isOwn = message.getAttribute("from") === state.session.get("bare_jid");
+    const removals = sizzle(`items[node="${Strophe.NS.BOOKMARKS2}"] retract`, message);
+    if (!isOwn || removals.length === 0) return;
+    await api.waitUntil("bookmarksInitialized");
+    for (const removal of removals) {
+      const bookmark = state.bookmarks.get(removal.getAttribute("id"));
+      if (!bookmark) continue;
+      // Without `silent`, Converse would ask the server to remove it again.
+      await bookmark.destroy({ silent: true });
+      await state.chatboxes.get(bookmark.get("jid"))?.close();
+    }
   }
+  api.listen.on("addClientFeatures", () => api.disco.own.features.add(`${Strophe.NS.BOOKMARKS2}+notify`));
+  listenToEvents(api, onEvent);
 }
 
 // A person's name replaces a label that only repeats the username: the default nickname in a room, or the name that the server gave
@@ -129,7 +154,7 @@ function preferNames(_api, { exports }) {
 
 converse.plugins.add("stentor", {
   initialize() {
-    const adaptations = [showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, refreshNames, preferNames];
+    const adaptations = [showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, refreshNames, followBookmarks, preferNames];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },
 });
