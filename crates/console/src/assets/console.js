@@ -35,6 +35,7 @@ function searchWhileTyping(form) {
     const address = `${location.pathname}?${new URLSearchParams(new FormData(form))}`;
     const results = (await load(address, running.signal).catch(() => null))?.getElementById("results");
     if (!results) return;
+    results.querySelectorAll("time[datetime]").forEach((time) => showLocalTime(time));
     document.getElementById("results").replaceWith(results);
     history.replaceState(null, "", address);
   };
