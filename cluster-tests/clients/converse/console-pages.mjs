@@ -21,6 +21,10 @@ export async function fill(page, fields) {
   }
 }
 
+// Clicks the box whose label begins with this text.
+export const tick = (page, label) => page.$$eval("[type=checkbox]", (boxes, label) => boxes.find(
+  (box) => (box.ariaLabel ?? box.labels[0].textContent).startsWith(label)).click(), label);
+
 // The page fits a phone and a desktop, and axe-core finds nothing in it.
 export async function fits(page, name) {
   for (const width of [390, 1280]) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { tell } from "../common.mjs";
 import { blank, close, consoles } from "./browser.mjs";
-import { enter, fill, fits, isClean, press, shows } from "./console-pages.mjs";
+import { enter, fill, fits, isClean, press, shows, tick } from "./console-pages.mjs";
 
 const [link, web, domain, password, slot] = process.argv.slice(2);
 const juliet = `juliet@${domain}`, MARKUP = "<b>Capulet</b>";
@@ -26,9 +26,6 @@ const download = (page, text) => page.evaluate(async (text) => {
   const answer = await fetch(target.href ?? target.form.action, request);
   return `${answer.headers.get("content-disposition")} ${await answer.text()}`;
 }, text);
-
-const tick = (page, label) => page.$$eval("[type=checkbox]", (boxes, label) => boxes.find(
-  (box) => (box.ariaLabel ?? box.labels[0].textContent).startsWith(label)).click(), label);
 
 // A new colleague, changes of several accounts at once, and a deletion that is undone.
 async function people(page) {

@@ -1,0 +1,88 @@
+// A new installation in a folder, which a story starts and stops by itself.
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { setTimeout as pause } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { DEADLINE } from "../common.mjs";
+
+const CHAT = fileURLToPath(new URL("node_modules/converse.js/dist", import.meta.url));
+const POLL_MS = 100;
+
+// The first result of `attempt` that is true.
+export async function until(what, attempt) {
+  for (const end = Date.now() + DEADLINE; Date.now() < end; await pause(POLL_MS)) {
+    const result = await attempt();
+    if (result) return result;
+  }
+  throw new Error(`${what}: nothing after ${DEADLINE} ms`);
+}
+
+async function freeAddress() {
+  const listener = createServer().listen(0, "127.0.0.1");
+  await once(listener, "listening");
+  const { port } = listener.address();
+  await once(listener.close(), "close");
+  return `127.0.0.1:${port}`;
+}
+
+export class OwnServer {
+  #program;
+  #environment;
+  #process;
+
+  static async install(program, folder, domain) {
+    const server = new OwnServer();
+    const [c2s, web, admin] = await Promise.all([freeAddress(), freeAddress(), freeAddress()]);
+    mkdirSync(folder);
+    server.#program = program;
+    server.config = `${folder}/stentor.toml`;
+    server.log = `${folder}/log`;
+    server.chat = `https://${web}/chat/`;
+    server.#environment = {
+      ...process.env,
+      STENTOR__LISTEN__C2S: `["${c2s}"]`,
+      STENTOR__LISTEN__C2S_TLS: "[]",
+      STENTOR__FEDERATION__ENABLED: "false",
+      STENTOR__WEB__LISTEN: `["${web}"]`,
+      STENTOR__WEB__PUBLIC_URL: `https://${web}`,
+      STENTOR__WEB__CHAT: CHAT,
+      STENTOR__ADMIN__LISTEN: `["${admin}"]`,
+    };
+    await server.run("init", domain);
+    return server;
+  }
+
+  // Runs a command, and gives back what it printed.
+  async run(...words) {
+    const options = { env: this.#environment };
+    return (await promisify(execFile)(this.#program, ["--config", this.config, ...words], options)).stdout;
+  }
+
+  async json(...words) {
+    return JSON.parse(await this.run("--json", ...words));
+  }
+
+  // Adds settings to a section of the configuration.
+  configure(section, lines) {
+    const text = readFileSync(this.config, "utf8"), header = `\n[${section}]\n`;
+    writeFileSync(this.config, text.includes(header) ? text.replace(header, `${header}${lines}\n`) : `${text}${header}${lines}\n`);
+  }
+
+  async start() {
+    const log = openSync(this.log, "a");
+    const started = spawn(this.#program, ["--config", this.config, "serve"], { env: this.#environment, stdio: ["ignore", log, log] });
+    this.#process = started;
+    process.on("exit", () => started.kill("SIGKILL"));
+    await until("the server's start", () => {
+      if (started.exitCode !== null) throw new Error(`the server did not start: ${readFileSync(this.log, "utf8")}`);
+      return this.run("status").catch(() => false);
+    });
+  }
+
+  async stop() {
+    await Promise.all([once(this.#process, "exit"), this.run("stop")]);
+  }
+}
