@@ -25,10 +25,7 @@ fn new_account_gets_its_name_and_groups_and_its_page_changes_them() {
     let anna = format!("name={}&password={}", encoded("Anna Müller"), encoded(PASSWORD));
     for (fields, expected) in [
         (format!("{anna}&username=anna+m"), "“anna m” cannot be a username"),
-        (
-            format!("{anna}&groups=Class+6b"),
-            "“Class 6b@example.org” is not possible in “Groups”: the part before the @",
-        ),
+        (format!("{anna}&groups=Class+6b"), "There is no group class-6b@example.org."),
         (format!("{anna}&groups=6b"), "There is no group 6b@example.org."),
         ("name=Anna".to_owned(), "The password is missing"),
         (String::new(), "Fill in “Name”."),
