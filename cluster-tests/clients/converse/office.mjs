@@ -31,7 +31,7 @@ const download = (page, text) => page.evaluate(async (text) => {
 async function people(page) {
   await press(page, "Groups");
   await press(page, "Create a group");
-  await send(page, "second-group", { group: "alumni", name: "Alumni" }, "td", "Alumni");
+  await send(page, "second-group", { name: "Alumni" }, "td", "Alumni");
   await press(page, "Accounts");
   await press(page, "Create an account");
   await tick(page, "Alumni");
@@ -45,7 +45,7 @@ async function people(page) {
   await tick(page, "Select Anna");
   await tick(page, "Select Clerk 1");
   await press(page, "Move to another group");
-  await send(page, "moved", { from: `office@${domain}`, to: `alumni@${domain}` }, ".notice.good", "Moved 2 accounts");
+  await send(page, "moved", { from: `b-capulet-b@${domain}`, to: `alumni@${domain}` }, ".notice.good", "Moved 2 accounts");
   await Promise.all([page.waitForNavigation(), page.select("[aria-label=Group]", `alumni@${domain}`)]);
   await tick(page, "Select all members of the group");
   await press(page, "Delete");
