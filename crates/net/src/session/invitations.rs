@@ -85,7 +85,7 @@ impl SessionServices {
         username: &str,
         password: String,
     ) -> Result<BareJid, AccountFormError> {
-        let _guards =
+        let (_connection_guard, mut login) =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         if !self.settings.load().host(host).is_some_and(|host| host.invitations) {
             return Err(StanzaCondition::ServiceUnavailable.into());
@@ -95,6 +95,8 @@ impl SessionServices {
         self.check_password_length(&password, stentor_runtime::PasswordOrigin::Page)?;
         register::create_account(Arc::clone(self), address, account.clone(), password, Some(token.into()))
             .await?;
+        // A whole school may accept its invitations from one address.
+        login.exempt();
         Ok(account)
     }
 }

@@ -35,7 +35,7 @@ impl SessionServices {
         token: &str,
         password: String,
     ) -> Result<(), AccountFormError> {
-        let _guards =
+        let (_connection_guard, mut login) =
             self.addresses.admit(address, Instant::now()).ok_or(StanzaCondition::ResourceConstraint)?;
         // Checked before the password is hashed, which is the most expensive step.
         self.check_reset(account, token).await?;
@@ -43,6 +43,7 @@ impl SessionServices {
         let keys = self.runtime.derive_keys(password).await.ok_or(AccountInputError::InvalidPassword)?;
         let keys = str::from_utf8(&keys).map_err(|_| StanzaCondition::InternalServerError)?;
         send_request(&self.runtime, account, UseReset { token: token.into(), keys: keys.into() }).await?;
+        login.exempt();
         tracing::info!(%account, %address, "changed a password through a reset link");
         Ok(())
     }
