@@ -161,6 +161,7 @@ impl Model {
         for secret in self.secrets.values_mut() {
             if secret.place == Place::Room(room) && secret.withheld.remove(&person) {
                 secret.readers.insert(person);
+                secret.missed.insert(person);
             }
         }
     }
