@@ -48,7 +48,7 @@ pub const EXAMPLES: &[&str] = &[
     "report dismiss --about pills@spam.example",
     "room change lounge@rooms.example.org membersonly=1 publicroom=0",
     "room create lounge@rooms.example.org --owner juliet@example.org",
-    "room set order-17@rooms.example.org --member juliet@example.org --member romeo@example.org=Romeo",
+    "room set order-17@rooms.example.org --member romeo@example.org=Romeo",
     "s2s check example.net",
     "session kick juliet@example.org/phone",
     "sheet import people.csv --disable-missing",
