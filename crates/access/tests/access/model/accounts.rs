@@ -1,6 +1,7 @@
 //! Accounts with their devices and contacts, and who may reach them.
 
 use super::chats::{Chat, ChatWith};
+use super::rooms::Participant;
 use super::{Model, Verdict, toggle};
 use crate::actions::{Address, Affiliation, Rule};
 use crate::cast::{Device, Domain, Person, Room, Token};
@@ -189,7 +190,7 @@ impl Model {
 
     pub(super) fn disconnect(&mut self, device: Device) {
         self.account_mut(device.person).connections.remove(&device);
-        self.account_mut(device.person).presence_recipients.remove(&device);
+        self.end_directed_presence(device);
         for room in self.existing_rooms() {
             self.leave(device, room);
         }
@@ -290,8 +291,8 @@ impl Model {
 
     pub(super) fn set_group_member(&mut self, person: Person, is_on: bool) {
         toggle(&mut self.group, person, is_on);
-        let affiliation = self.participant(Room::Sales, person).affiliation;
-        if is_on && affiliation == Affiliation::None {
+        let Participant { affiliation, is_invited, .. } = self.participant(Room::Sales, person);
+        if is_on && (affiliation == Affiliation::None || is_invited) {
             self.set_affiliation(None, Room::Sales, person, Affiliation::Member);
         } else if !is_on && affiliation > Affiliation::None {
             self.set_affiliation(None, Room::Sales, person, Affiliation::None);

@@ -22,6 +22,19 @@ impl Model {
         }
     }
 
+    /// The recipients learn that the device is unavailable. That ends their own presence to it (RFC 6121 4.6.1).
+    pub(super) fn end_directed_presence(&mut self, device: Device) {
+        let recipients =
+            self.account_mut(device.person).presence_recipients.remove(&device).unwrap_or_default();
+        for recipient in recipients.into_keys() {
+            for sent in self.account_mut(recipient).presence_recipients.values_mut() {
+                if let Some(verdict) = sent.get_mut(&device.person) {
+                    *verdict = *verdict & Verdict::Maybe;
+                }
+            }
+        }
+    }
+
     pub(super) fn call(&mut self, author: Person, to: Device) {
         let reach = self.may_reach_device(author, to.person);
         self.send_to_device(author, to, reach);
