@@ -110,8 +110,10 @@ async function picture(person, name) {
   if (process.env.SCREENSHOTS) await chats.get(person).screenshot({ path: `${process.env.SCREENSHOTS}/chat-${name}.png` });
 }
 
-async function logIn(person) {
+// The web chat opens a pupil's room by itself, which would hide a chat that was opened before.
+async function logIn(person, hasRoom = false) {
   chats.set(person, await open(server.chat, addressOf(person), PASSWORD));
+  if (hasRoom) await chats.get(person).waitForSelector("converse-muc textarea.chat-textarea", { visible: true });
 }
 
 async function importList() {
@@ -184,7 +186,7 @@ async function restrictPupils() {
   await isRefused(ANNA, CEM, "Are you still there?");
   await isRefused(CEM, ANNA, "Not any more");
   await picture(ANNA, "restricted");
-  await logIn(BEN);
+  await logIn(BEN, true);
   await reaches(BEN, ANNA, "We are in one class");
   const withCem = await chatWith(chats.get(ANNA), CEM);
   await shows(chats.get(ANNA), withCem, "Are you still there?");
@@ -294,7 +296,7 @@ async function restoreBackup() {
   await server.run("restore", backup);
   await server.start();
   formTime += performance.now() - stopped;
-  await logIn(ANNA);
+  await logIn(ANNA, true);
   const anna = chats.get(ANNA);
   for (const person of [BEN, EVA]) await shows(anna, ".contact-name", person.name);
   await shows(anna, `${await chatWith(anna, EVA)} .chat-msg__text`, "I am back");
