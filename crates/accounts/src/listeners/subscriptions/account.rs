@@ -42,6 +42,8 @@ pub(crate) struct AccountMucSub {
     pub(super) unsaved: BTreeSet<Box<str>>,
     /// The rooms whose logs are being read.
     pub(super) reading: BTreeSet<Box<str>>,
+    /// The rooms whose logs wait for one of those reads to end.
+    pub(super) waiting_reads: BTreeSet<BareJid>,
     /// True if a client may be able to take more, or may have acknowledged some.
     pub(super) is_due: bool,
 }

@@ -253,30 +253,52 @@ impl AccountMucSubView<'_> {
 
     /// Reads the page after `after` from the store, without the room. It has no message before the entry `from`.
     fn read_page(&mut self, room: BareJid, log: RoomLogRange, after: u64, from: u64) {
-        if self.reading.len() >= CONCURRENT_READS_MAX || !self.reading.insert(room.as_str().into()) {
+        if self.reading.len() >= CONCURRENT_READS_MAX {
+            self.waiting_reads.insert(room);
             return;
         }
-        self.query(entries_query(&room, from, &log, false, PAGE_SIZE), move |account, query_result| {
-            account.reading.remove(room.as_str());
-            let [QueryResult::Log(rows)] = &query_result[..] else {
-                account.set_timer();
-                return;
-            };
-            let messages: Vec<_> =
-                rows.iter().filter_map(|row| Some(RoomMessage::from_row(row, &room, &log.ids)?.0)).collect();
-            let last_of_full_page = if rows.len() == PAGE_SIZE as usize { rows.last() } else { None };
-            match last_of_full_page {
-                // The room's log also has entries of reliable delivery between its messages.
-                Some(last) if messages.is_empty() => account.read_page(room, log, after, last.id.0),
-                last => {
-                    let end = if last.is_some() { 0 } else { log.last };
-                    account.deliver_room(
-                        &room,
-                        Some(&SubscriptionPage { after, messages, end, is_live: false }),
-                    );
-                    account.is_due = true;
+        let name: Box<str> = room.as_str().into();
+        if !self.reading.insert(name.clone()) {
+            return;
+        }
+        let is_reading =
+            self.query(entries_query(&room, from, &log, false, PAGE_SIZE), move |account, query_result| {
+                account.reading.remove(room.as_str());
+                let [QueryResult::Log(rows)] = &query_result[..] else {
+                    account.set_timer();
+                    return;
+                };
+                let messages: Vec<_> = rows
+                    .iter()
+                    .filter_map(|row| Some(RoomMessage::from_row(row, &room, &log.ids)?.0))
+                    .collect();
+                let last_of_full_page = if rows.len() == PAGE_SIZE as usize { rows.last() } else { None };
+                match last_of_full_page {
+                    // The room's log also has entries of reliable delivery between its messages.
+                    Some(last) if messages.is_empty() => account.read_page(room, log, after, last.id.0),
+                    last => {
+                        let end = if last.is_some() { 0 } else { log.last };
+                        account.deliver_room(
+                            &room,
+                            Some(&SubscriptionPage { after, messages, end, is_live: false }),
+                        );
+                        account.read_next();
+                    }
                 }
-            }
-        });
+            });
+        if !is_reading {
+            self.reading.remove(&name);
+            self.set_timer();
+        }
+    }
+
+    /// Goes on with the rooms that wait for a read. All rooms are only checked again after the last one.
+    fn read_next(&mut self) {
+        while self.reading.len() < CONCURRENT_READS_MAX
+            && let Some(room) = self.waiting_reads.pop_first()
+        {
+            self.deliver_room(&room, None);
+        }
+        self.is_due |= self.reading.is_empty();
     }
 }
