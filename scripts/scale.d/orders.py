@@ -56,12 +56,13 @@ def open_shop(member: Member, seller: str, count: int) -> None:
     with ThreadPoolExecutor(CALLERS) as threads:
         list(threads.map(order, range(count)))
     created = time.monotonic()
+    say(f"{count:,} rooms are set in {created - began:.1f} s")
     client = Client(member.server, seller)
     client.send("<presence/>")
     for _ in range(count):
         while client.read().findtext("{*}event//{*}body") != TEXT:
             pass
-    say(f"{count:,} rooms are set in {created - began:.1f} s, and delivered in {time.monotonic() - created:.1f} s")
+    say(f"their messages are delivered in {time.monotonic() - created:.1f} s")
     client.result("type='get'", FIRST_PAGE)
     client.close()
 
