@@ -81,7 +81,7 @@ impl App {
 
     /// Waits until the server has ended the connection.
     #[track_caller]
-    pub(super) fn is_disconnected(mut self) {
+    pub(super) fn expect_disconnection(mut self) {
         while self.receive().expect("a stream error").name != "stream:error" {}
     }
 

@@ -102,7 +102,7 @@ fn cheater_is_banned_and_returns(backend: &Backend, lena: &mut App) {
     lena.sees(&["guild/Newt: Cheap gold"]);
     nico.sees(&["guild/Newt: Cheap gold"]);
     backend.call("user.ban", json!({ "jid": account("nico") }));
-    nico.is_disconnected();
+    nico.expect_disconnection();
     lena.sees(&["guild: a message is removed"]);
     assert!(backend.connect("nico").is_err());
     let members = backend.set_room(declaration(&["omar=Owl"], &["mia=Mouse", "nico=Newt"], "Willkommen"));
