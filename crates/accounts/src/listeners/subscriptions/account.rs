@@ -442,6 +442,10 @@ impl AccountMucSubView<'_> {
     /// Removes a subscription from memory, with the clients' cursors.
     pub(super) fn unload(&mut self, room: &str) {
         self.all.remove(room);
+        self.end_cursors(room);
+    }
+
+    pub(super) fn end_cursors(&mut self, room: &str) {
         let cursor = RoomCursors::cursor_name(room);
         for client in 0..self.clients().len() {
             self.update_client(client, |_, cursors| {

@@ -23,6 +23,8 @@ pub(super) const OVERFLOW_RECORD: &str = "more-subscriptions";
 const BACKLOG: Collection = Collection("backlog");
 /// With more subscriptions in memory, the unused ones leave it. Each costs a cursor in every client.
 const LOADED_MAX: usize = 64;
+/// With more served subscriptions, the unused ones are no longer served, even while they have to stay in memory.
+const SERVED_MAX: usize = 4 * LOADED_MAX;
 /// Records of the backlog that are read at once.
 const BACKLOG_PAGE_SIZE: u32 = 32;
 /// Notices that wait for their subscriptions. Further ones are dropped, and their rooms poll.
@@ -300,8 +302,13 @@ impl AccountMucSubView<'_> {
         if cache.loaded.len() <= LOADED_MAX && cache.absent.len() <= LOADED_MAX {
             return;
         }
-        if self.has_pending_queries() {
+        let must_stay = self.has_pending_queries();
+        if must_stay {
             self.set_timer();
+        }
+        let cache = &self.overflow.cache;
+        // The result of a scan would undo its restart.
+        if must_stay && (cache.served.len() <= SERVED_MAX || matches!(cache.backlog, BacklogScan::Reading)) {
             return;
         }
         let is_crowded = cache.served.len() > LOADED_MAX;
@@ -314,7 +321,8 @@ impl AccountMucSubView<'_> {
             self.clients().iter().any(|client| client.occupant_jid(room.as_str()).is_some())
                 || clients.iter().any(|client| is_in_use_by(client, &room, &subscription.log))
         };
-        let unused: Vec<Box<str>> = cache.loaded.iter().filter(|room| !is_used(room)).cloned().collect();
+        let candidates = if must_stay { &cache.served } else { &cache.loaded };
+        let unused: Vec<Box<str>> = candidates.iter().filter(|room| !is_used(room)).cloned().collect();
         for room in unused {
             self.save(&room);
             if self.overflow.is_served(&room)
@@ -322,9 +330,16 @@ impl AccountMucSubView<'_> {
             {
                 self.overflow.cache.backlog = BacklogScan::default();
             }
-            self.unload(&room);
-            self.overflow.cache.loaded.remove(&room);
             self.overflow.cache.served.remove(&room);
+            if must_stay {
+                self.end_cursors(&room);
+            } else {
+                self.unload(&room);
+                self.overflow.cache.loaded.remove(&room);
+            }
+        }
+        if must_stay {
+            return;
         }
         // The rooms of clients would be read again at once.
         let (state, clients, _) = self.split();
