@@ -66,6 +66,7 @@ pub(crate) use listener::{
     AccountListener, GroupMemberships, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
 pub(crate) use messages::is_marker;
+pub(crate) use notifications::ACK_TIMEOUT;
 pub(crate) use reach::named_author;
 pub(crate) use received::FilterStep;
 pub use services::server_caps;

@@ -7,6 +7,9 @@ use stentor_entity_core::node_model::item;
 use stentor_entity_core::stanza::notification_filter::{self, NotificationKind};
 use stentor_xmpp::{BareJid, MessageType, Stanza};
 
+/// Milliseconds that a connected client has to acknowledge a message, before it counts as absent.
+pub(crate) const ACK_TIMEOUT: u64 = 10_000;
+
 impl User {
     /// The kind of a stanza that counts: somebody else wrote it, it has content, and its sender is not blocked. `author`
     /// is the real address behind a room's message, if that is known.

@@ -80,7 +80,10 @@ impl Model {
         participant.owed = OwedSubscription::NONE;
         let current = participant.subscription;
         self.subscribe(room, person, verdict | current);
-        let Some(after) = owed.after.filter(|_| verdict.is_possible()) else { return };
+        if !verdict.is_possible() {
+            return;
+        }
+        let Some(after) = owed.after else { return };
         self.leave_unread_open(person, room);
         let is_certain =
             verdict.is_certain() && !self.blocks_anybody_in(person, room) && !self.room(room).is_flooded;

@@ -8,6 +8,7 @@
 
 use super::PushView;
 use super::notification::{Notification, WakeTrigger};
+use crate::user::ACK_TIMEOUT;
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -20,8 +21,6 @@ use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCounter};
 
 /// The name of the record, in the collection `state`.
 pub(super) const UNDECIDED_RECORD: &str = "push-undecided";
-/// Milliseconds that a connected client has to acknowledge a message.
-const ACK_TIMEOUT: u64 = 10_000;
 /// Messages that are remembered for one client. Beyond that, a message replaces the oldest of its chat. A message of
 /// yet another chat wakes the client at once.
 const UNACKED_MAX: usize = 32;

@@ -173,8 +173,10 @@ impl AccountMucSubView<'_> {
 
     /// Handles a stanza with one of the protocol's elements.
     pub(super) fn receive_notice(&mut self, stanza: &Stanza) -> FilterStep {
-        let element =
-            stanza.child_in(NS).filter(|_| !stanza.is_error()).map(|(_, child)| stanza.element(child));
+        if stanza.is_error() {
+            return FilterStep::CONSUMED;
+        }
+        let element = stanza.child_in(NS).map(|(_, child)| stanza.element(child));
         let Some(notice) = SubscriberMessage::decode(element.as_ref()) else { return FilterStep::CONSUMED };
         let Some(room) = stanza.from().map(Jid::to_bare) else { return FilterStep::CONSUMED };
         let is_end = matches!(notice, SubscriberMessage::RoomSubscriptionEnd(_));

@@ -3,6 +3,7 @@
 //! loses a decision, and a message costs no write of its own.
 
 use super::account::{AccountMucSubView, entries_query};
+use crate::user::ACK_TIMEOUT;
 use crate::user::AccountFact;
 use stentor_engine::{FormatLevel, LogId, LogRow, QueryResult};
 use stentor_entity_core::node_model::item;
@@ -11,8 +12,6 @@ use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_xmpp::{BareJid, ns};
 
-/// Milliseconds that a connected client has to acknowledge a message, as before a push notification.
-const ACK_TIMEOUT: u64 = 10_000;
 /// Log entries that are read at once.
 const PAGE_SIZE: u32 = 100;
 

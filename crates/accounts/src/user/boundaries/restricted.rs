@@ -5,6 +5,7 @@ use crate::user::account::INVITE;
 use crate::user::feature::StanzaDirection;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::DomainRole;
+use stentor_entity_core::stanza::notification_filter::is_mediated_invitation;
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 impl User {
@@ -101,10 +102,7 @@ fn command_node(request: &Stanza) -> Option<String> {
 /// somebody a member of a room.
 fn is_invitation(stanza: &Stanza) -> bool {
     match stanza.kind() {
-        StanzaKind::Message => {
-            stanza.has_child("x", ns::CONFERENCE)
-                || stanza.child("x", ns::MUC_USER).is_some_and(|x| x.child("invite", ns::MUC_USER).is_some())
-        }
+        StanzaKind::Message => stanza.has_child("x", ns::CONFERENCE) || is_mediated_invitation(stanza),
         StanzaKind::Iq => command_node(stanza).is_some_and(|node| node == INVITE.node) || adds_member(stanza),
         StanzaKind::Presence => false,
     }

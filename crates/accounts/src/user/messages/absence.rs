@@ -6,6 +6,7 @@
 //! crash.
 
 use super::inbox::InboxEntry;
+use crate::user::ACK_TIMEOUT;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User, UserContinuation};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoreWrite};
@@ -15,9 +16,6 @@ use stentor_xmpp::{Jid, MessageType, Stanza};
 
 /// The number of entries that are read at once.
 const PAGE_SIZE: u32 = 50;
-/// Milliseconds that a connected client has to acknowledge a message. A phone that has lost its network seems
-/// connected for minutes.
-const ACK_TIMEOUT: u64 = 10_000;
 /// Milliseconds between two checks of the watched entries.
 const CHECK_INTERVAL: u64 = 5_000;
 

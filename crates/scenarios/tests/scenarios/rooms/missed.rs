@@ -1,4 +1,4 @@
-//! What a subscriber has missed: the event for a backend, and the messages of the next login.
+//! Missed messages of a subscriber cause a webhook event, and are delivered at the next login.
 
 use super::declarations::{ALICE, CAROL, declaration, declares};
 use super::subscribers::{between, logs_in, texts};
