@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use crate::check::{SequenceTracker, StanzaTag};
 use crate::element;
 use crate::link::{ClientError, ClientLink};
+use crate::random::SplitMix64;
 use crate::run::{ClientGroup, LoadRun, progress};
 use crate::send_times::{DueTimes, advance_schedule};
 use crate::stats::RunStats;
@@ -17,6 +18,8 @@ pub(crate) struct ChatParams {
     pub(crate) window: u64,
     /// The time between two messages of one direction. `None`: as fast as possible.
     pub(crate) interval: Option<Duration>,
+    /// The times between messages are random, and `interval` is their mean.
+    pub(crate) is_independent: bool,
     /// The length of the message text, in bytes.
     pub(crate) body_bytes: usize,
     /// Messages are addressed to the full JID of the contact instead of its bare JID.
@@ -24,6 +27,14 @@ pub(crate) struct ChatParams {
     /// The number of clients that write in the run. If one client of each pair is at another domain, only the other
     /// one writes. Otherwise both do.
     pub(crate) senders: u32,
+}
+
+impl ChatParams {
+    /// The time from one message of a direction to the next.
+    fn next_interval(&self, rng: &mut SplitMix64) -> Option<Duration> {
+        let mean = self.interval?;
+        Some(if self.is_independent { rng.exponential(mean) } else { mean })
+    }
 }
 
 /// The text that message bodies are made of.
@@ -38,6 +49,7 @@ pub(crate) struct ChatPair {
     links: Vec<ClientLink>,
     flows: Vec<ChatFlow>,
     body: String,
+    rng: SplitMix64,
 }
 
 /// One direction of a pair. Its index is that of the sending client.
@@ -56,14 +68,16 @@ impl ChatPair {
     pub(crate) fn new(number: u32, first_account: u32, params: ChatParams) -> Self {
         let accounts = [first_account + 2 * number, first_account + 2 * number + 1];
         let body = FILLER.chars().cycle().take(params.body_bytes).collect();
-        Self { params, accounts, number, links: Vec::new(), flows: Vec::new(), body }
+        let rng = SplitMix64::new(0, number as usize);
+        Self { params, accounts, number, links: Vec::new(), flows: Vec::new(), body, rng }
     }
 
     /// Puts the next messages into the output, as many as the window and the rate allow.
     fn send_due(&mut self, run: &LoadRun, now: Instant) {
         for (flow, link) in self.flows.iter_mut().zip(&mut self.links) {
             while flow.sent < flow.quota && flow.in_flight() < self.params.window {
-                let Some(due) = advance_schedule(&mut flow.next_due, self.params.interval, now) else {
+                let interval = self.params.next_interval(&mut self.rng);
+                let Some(due) = advance_schedule(&mut flow.next_due, interval, now) else {
                     break;
                 };
                 flow.send(link, run, due, &self.body);

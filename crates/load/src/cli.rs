@@ -95,6 +95,9 @@ pub(crate) enum ScenarioCommand {
         /// Address messages to the contact's full JID instead of the bare one
         #[arg(long)]
         to_full_jid: bool,
+        /// With --rate, each client sends at random moments (a Poisson process) instead of at even intervals
+        #[arg(long, requires = "rate")]
+        independent: bool,
         #[command(flatten)]
         elsewhere: RemoteDomainArgs,
     },

@@ -118,7 +118,7 @@ fn start(command: ScenarioCommand) -> Result<bool, String> {
 
 async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
     match command {
-        ScenarioCommand::Chat { common, pace, body_bytes, to_full_jid, elsewhere: remote } => {
+        ScenarioCommand::Chat { common, pace, body_bytes, to_full_jid, independent, elsewhere: remote } => {
             let pairs = pairs(&common)?;
             let target = match (remote.to_domain, &remote.to_connect) {
                 (Some(domain), Some(connect)) => common.target_with(domain, connect)?,
@@ -128,6 +128,7 @@ async fn run_command(command: ScenarioCommand) -> Result<bool, String> {
             let params = chat::ChatParams {
                 window: pace.window,
                 interval: pace.interval(senders),
+                is_independent: independent,
                 body_bytes,
                 is_to_full_jid: to_full_jid,
                 senders,
