@@ -29,6 +29,8 @@ pub(crate) struct LoadRun {
     pub(crate) idle_timeout: Duration,
     /// The work begins once nothing has arrived for this long.
     pub(crate) warmup_idle: Duration,
+    /// The work also waits for a line on standard input.
+    starts_on_input: bool,
     pub(crate) is_quiet: bool,
     /// The number of operations, or the duration of the work.
     pub(crate) quota: WorkQuota,
@@ -59,6 +61,7 @@ impl LoadRun {
             server_pids: options.server_pid.clone(),
             idle_timeout: options.patience.0,
             warmup_idle: options.settle.0,
+            starts_on_input: options.start_on_input,
             is_quiet: options.quiet,
             quota: options.quota(),
         })
@@ -137,6 +140,10 @@ pub(crate) trait ClientGroup: Send + 'static {
     fn work(&mut self, run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send;
     /// Adds the counts that are only available at the end to the run's statistics.
     fn record_final_counts(&mut self, _run: &LoadRun) {}
+    /// Runs checks whose cost is not measured, after all groups have worked.
+    fn verify(&mut self, _run: &LoadRun) -> impl Future<Output = Result<(), ClientError>> + Send {
+        async { Ok(()) }
+    }
     /// Returns a function that gets each stanza (second argument) that a client (first argument, its full JID) reads
     /// before and after the work. Stanzas during the logout are not included.
     fn stanza_observer(&self) -> impl FnMut(&str, &str) + Send + use<Self> {
@@ -187,6 +194,11 @@ pub(crate) async fn run_groups<G: ClientGroup>(run: &Arc<LoadRun>, groups: Vec<G
     })
     .await;
     line.wait_until_idle().await;
+    if run.starts_on_input {
+        eprintln!("ready");
+        // An input that cannot be read has ended.
+        let _ = tokio::task::spawn_blocking(|| std::io::stdin().read_line(&mut String::new())).await;
+    }
 
     let start = run.usage();
     let start_generator = process::own_cpu();
@@ -225,12 +237,15 @@ async fn run_group<G: ClientGroup>(
         return;
     }
     wait_for_phase(&mut group, &run, &mut phase, RunPhase::Work).await;
-    if let Err(error) = group.work(&run).await {
-        run.stats.record_error(&error);
-    }
+    let worked = group.work(&run).await.inspect_err(|error| run.stats.record_error(error));
     group.record_final_counts(&run);
     let _ = events.send(ClientGroupEvent::Finished);
     wait_for_phase(&mut group, &run, &mut phase, RunPhase::TearDown).await;
+    if worked.is_ok()
+        && let Err(error) = group.verify(&run).await
+    {
+        run.stats.record_error(&error);
+    }
     for link in group.links() {
         // The wait is limited, because a server may not respond to the end of a stream.
         let _ = tokio::time::timeout(Duration::from_secs(5), link.close()).await;

@@ -83,6 +83,10 @@ pub(crate) struct CommonArgs {
     /// Seconds without incoming traffic that must pass before the measurement begins
     #[arg(long, default_value = "1", value_name = "SECONDS")]
     pub(crate) settle: SecondsArg,
+    /// After the logins, print "ready" to standard error, and begin the measurement only when a line is read from
+    /// standard input, or it ends. So several runs can begin together
+    #[arg(long)]
+    pub(crate) start_on_input: bool,
     /// Local address to connect from. Several are used in turn. More than about 28,000 connections need several
     #[arg(long, value_name = "ADDRESS")]
     source: Vec<IpAddr>,

@@ -24,6 +24,8 @@ fn invalid_arguments_are_reported() {
         (&[&["day", "--insecure", "--clients", "10"], &connect[..]].concat(), "at least 11"),
         (&[&["day", "--insecure", "--seconds", "10"], &connect[..]].concat(), "--day-seconds"),
         (&[&["day", "--insecure", "--days", "NaN"], &connect[..]].concat(), "--days must be"),
+        (&[&["day", "--insecure", "--warm-up-days", "1e9"], &connect[..]].concat(), "--warm-up-days must be"),
+        (&[&["chat", "--insecure", "--independent"], &connect[..]].concat(), "--rate"),
         (&["seed", "--domain", "it's", "-"], "only ASCII letters"),
         (&["seed", "--domain", "example.org", "--password", "secret{}", "-"], "the same password"),
         (&["seed", "--domain", "example.org", "Cargo.toml"], "Cargo.toml: File exists"),

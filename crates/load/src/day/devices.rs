@@ -268,10 +268,14 @@ impl MeshDevices {
         let Some(id) = element::descendant_attribute(text, "origin-id", "id") else { return Ok(()) };
         let payload = element::text(text, "payload").unwrap_or_default();
         let Some(arrival) = self.ledger.record_arrival(id, device, payload) else { return Ok(()) };
-        RunStats::add(if arrival.is_intact { &run.stats.received } else { &run.stats.corrupted }, 1);
-        if let Some(latency) = arrival.latency {
-            run.stats.latency(latency);
-            self.plan.stats.log_latency(latency);
+        if !arrival.is_intact {
+            RunStats::add(&run.stats.corrupted, 1);
+        } else if self.plan.stats.is_measuring() {
+            RunStats::add(&run.stats.received, 1);
+            if let Some(latency) = arrival.latency {
+                run.stats.latency(latency);
+                self.plan.stats.log_latency(latency);
+            }
         }
         if let Some(sender) = arrival.receipt_to {
             let receipt = stanzas::receipt(&mut self.content_rng, &sender, id);

@@ -30,6 +30,7 @@ use crate::{component, element, process};
 
 /// The clients ask the server to keep the stream of a sleeping phone for this long.
 const RESUME_SECONDS: u32 = 3_600;
+const MESH_WAKE_UPS_PER_DAY: u32 = MESH_USERS * WAKE_UPS_PER_DAY;
 const DAYS_MAX: f64 = 100_000.0;
 const DAY_LENGTH_MAX: Duration = Duration::from_secs(86_400);
 
@@ -41,6 +42,10 @@ pub(crate) struct DayArgs {
     /// Number of days that each user goes through. With 0, all devices only log in
     #[arg(long, default_value_t = 1.0)]
     days: f64,
+    /// Number of days that are played first, as fast as possible and without being measured. A short slice of a day
+    /// then finds unread messages, and phones that have slept
+    #[arg(long, default_value_t = 0.0, value_name = "DAYS")]
+    warm_up_days: f64,
     /// Seconds into which a day is compressed. It takes longer if the server is too slow. 0: as fast as possible
     #[arg(long, default_value = "120", value_name = "SECONDS")]
     day_seconds: SecondsArg,
@@ -70,12 +75,22 @@ struct DayPlan {
     meshes: u32,
     /// The number of times that a phone wakes up in each mesh.
     wake_ups: u64,
+    /// The number of wake-ups in each mesh before the measurement.
+    warm_up_wake_ups: u64,
     /// The time between two wake-ups in a mesh.
     interval: Duration,
     seed: u64,
     room_service: String,
     push_domain: Option<String>,
     stats: DayStats,
+}
+
+impl DayPlan {
+    /// The number of a mesh's first wake-up, which decides when its rare events happen. The meshes of a run, and runs
+    /// with consecutive seeds, measure consecutive numbers. So even short slices have the day's proportions together.
+    fn first_wake_up(&self, mesh: u32) -> u64 {
+        (self.seed % 1_000 * u64::from(self.meshes) + u64::from(mesh)) * self.wake_ups
+    }
 }
 
 impl DayArgs {
@@ -110,9 +125,6 @@ impl DayArgs {
                 "--seconds and --count do not apply to a day: use --days and --day-seconds".to_owned()
             );
         }
-        if !(0.0..=DAYS_MAX).contains(&self.days) {
-            return Err(format!("--days must be from 0 to {DAYS_MAX}"));
-        }
         if self.day_seconds.0 > DAY_LENGTH_MAX {
             return Err(format!("--day-seconds must be at most {}", DAY_LENGTH_MAX.as_secs()));
         }
@@ -122,17 +134,25 @@ impl DayArgs {
                 "each user needs two open files, and the limit is {files}; raise it with ulimit -n"
             ));
         }
-        let wake_ups_per_day = MESH_USERS * WAKE_UPS_PER_DAY;
         Ok(DayPlan {
             meshes,
-            wake_ups: (self.days * f64::from(wake_ups_per_day)).round() as u64,
-            interval: self.day_seconds.0 / wake_ups_per_day,
+            wake_ups: wake_ups_in(self.days, "--days")?,
+            warm_up_wake_ups: wake_ups_in(self.warm_up_days, "--warm-up-days")?,
+            interval: self.day_seconds.0 / MESH_WAKE_UPS_PER_DAY,
             seed: self.seed,
             room_service: self.service.clone().unwrap_or_else(|| format!("rooms.{}", common.domain)),
             push_domain: self.push_domain.clone(),
             stats: DayStats::new(meshes * MESH_USERS, self.latency_log.as_deref())?,
         })
     }
+}
+
+/// The wake-ups of one mesh in so many days. `option` names the days in an error.
+fn wake_ups_in(days: f64, option: &str) -> Result<u64, String> {
+    if !(0.0..=DAYS_MAX).contains(&days) {
+        return Err(format!("{option} must be from 0 to {DAYS_MAX}"));
+    }
+    Ok((days * f64::from(MESH_WAKE_UPS_PER_DAY)).round() as u64)
 }
 
 async fn connect_push_service(

@@ -85,8 +85,38 @@ impl MeshScript {
         self.mesh.plan.stats.count(event);
     }
 
+    /// Puts most phones to sleep, logs half of the laptops out, and plays the wake-ups that are not measured.
+    async fn warm_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        let plan = self.mesh.plan.clone();
+        if plan.warm_up_wake_ups + plan.wake_ups == 0 {
+            return Ok(());
+        }
+        self.awake = (0..AWAKE_PHONES).collect();
+        for user in AWAKE_PHONES..USERS {
+            self.drop_connection(phone(user))?;
+        }
+        for user in (1..USERS).step_by(2) {
+            self.log_out(run, laptop(user)).await?;
+        }
+        let first = plan.first_wake_up(self.number);
+        for wake_up in first..first + plan.warm_up_wake_ups {
+            self.step(run, wake_up).await?;
+        }
+        Ok(())
+    }
+
+    async fn connect_all(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        for device in 0..2 * USERS {
+            if !self.mesh.is_connected(device) {
+                self.connect(run, device).await?;
+            }
+        }
+        self.mesh.settle(run, "acknowledging stanzas").await
+    }
+
     /// Plays the wake-up with this number.
     async fn step(&mut self, run: &LoadRun, wake_up: u64) -> Result<(), ClientError> {
+        self.mesh.settle(run, "acknowledging stanzas").await?;
         let asleep: Vec<usize> = (0..USERS).filter(|user| !self.awake.contains(user)).collect();
         let user = self.rng.pick(&asleep).unwrap_or(0);
         let contact = (user + 1 + self.rng.below(USERS - 1)) % USERS;
@@ -277,7 +307,7 @@ impl MeshScript {
         };
         self.mesh.ledger.insert(message.id, pending);
         self.mesh.send(phone(user), &message.stanza)?;
-        RunStats::add(&run.stats.sent, 1);
+        RunStats::add(&run.stats.sent, self.mesh.plan.stats.is_measuring().into());
         if contact.is_some() {
             self.count("chat_messages");
             self.mesh.settle(run, "delivering a chat message").await
@@ -321,45 +351,34 @@ impl ClientGroup for MeshScript {
             let avatar = Avatar::new(&mut self.mesh.content_rng);
             self.publish_avatar(run, user, &avatar).await?;
         }
-        self.mesh.settle(run, "logging in").await
+        self.mesh.settle(run, "logging in").await?;
+        self.warm_up(run).await
     }
 
     async fn work(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         let plan = self.mesh.plan.clone();
-        if plan.wake_ups == 0 {
-            return Ok(());
-        }
-        self.awake = (0..AWAKE_PHONES).collect();
-        for user in AWAKE_PHONES..USERS {
-            self.drop_connection(phone(user))?;
-        }
-        for user in (1..USERS).step_by(2) {
-            self.log_out(run, laptop(user)).await?;
-        }
-        // The meshes take turns, and each has its own range of numbers, so that rare events are spread over them.
+        plan.stats.set_measuring(true);
+        // The meshes take turns.
         let mut due = Instant::now() + plan.interval * self.number / plan.meshes;
-        let first = u64::from(self.number) * plan.wake_ups;
+        let first = plan.first_wake_up(self.number) + plan.warm_up_wake_ups;
         for wake_up in first..first + plan.wake_ups {
             self.mesh.serve_until(run, due, |_| false).await?;
             due += plan.interval;
-            self.mesh.settle(run, "acknowledging stanzas").await?;
             self.step(run, wake_up).await?;
-        }
-        // Only a device that is connected can show that it has all its messages.
-        for device in 0..2 * USERS {
-            if !self.mesh.is_connected(device) {
-                self.connect(run, device).await?;
-            }
         }
         Ok(())
     }
 
-    fn record_final_counts(&mut self, run: &LoadRun) {
+    /// Connects all devices, because only a connected one can show that it has all its messages.
+    async fn verify(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        self.mesh.plan.stats.set_measuring(false);
+        let connected = self.connect_all(run).await;
         RunStats::add(&run.stats.lost, self.mesh.ledger.missing_at(self.mesh.connected()));
         for link in &mut self.mesh.links {
             RunStats::add(&run.stats.unacknowledged, link.unacknowledged().into());
             link.acknowledge();
         }
+        connected
     }
 
     fn links(&mut self) -> &mut Vec<ClientLink> {

@@ -5,6 +5,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hdrhistogram::Histogram;
@@ -20,6 +21,8 @@ pub(super) const WAKE_UPS: &str = "wake_ups";
 /// The statistics of all meshes since the measurement began.
 pub(crate) struct DayStats {
     users: u32,
+    /// False during the warm-up and the last check, whose events are not counted.
+    is_measuring: AtomicBool,
     events: Mutex<BTreeMap<&'static str, u64>>,
     /// The durations of logins and resumptions, in microseconds.
     durations: Mutex<BTreeMap<&'static str, Histogram<u64>>>,
@@ -48,6 +51,7 @@ impl DayStats {
             Histogram::new_with_bounds(1, 600_000_000, 3).map_err(|error| format!("histogram: {error:?}"))?;
         Ok(Self {
             users,
+            is_measuring: AtomicBool::new(false),
             events: Mutex::new(BTreeMap::new()),
             durations: Mutex::new(BTreeMap::new()),
             empty_histogram,
@@ -56,12 +60,25 @@ impl DayStats {
         })
     }
 
+    pub(super) fn set_measuring(&self, is_measuring: bool) {
+        self.is_measuring.store(is_measuring, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_measuring(&self) -> bool {
+        self.is_measuring.load(Ordering::Relaxed)
+    }
+
     pub(super) fn count(&self, event: &'static str) {
-        *self.events.lock().entry(event).or_insert(0) += 1;
+        if self.is_measuring() {
+            *self.events.lock().entry(event).or_insert(0) += 1;
+        }
     }
 
     /// Counts an event, and records how long it took.
     pub(super) fn record_duration(&self, event: &'static str, duration: Duration) {
+        if !self.is_measuring() {
+            return;
+        }
         self.count(event);
         let microseconds = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let mut durations = self.durations.lock();
