@@ -12,6 +12,7 @@ mod chaos;
 mod chat;
 mod check;
 mod cli;
+mod compact;
 mod component;
 mod day;
 mod delay;
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         LoadCommand::Partitions(partitions) => partitions.run(),
         LoadCommand::Seed(options) => options.run(),
         LoadCommand::Delay(options) => options.run(),
+        LoadCommand::Compact(options) => options.run(),
         LoadCommand::Scenario(command) => start(*command),
     };
     match result {
