@@ -166,6 +166,7 @@ fn path(entry: &OperationEntry, name: &str, output: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::command_name;
 
     #[test]
     fn choices_are_enums_and_responses_have_names() {
@@ -187,12 +188,16 @@ mod tests {
     /// After a deliberate change, write the page by `STENTOR_BLESS=1 cargo test -p stentor-admin reference`.
     #[test]
     fn reference_lists_each_operation() {
-        let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and a command: `user.add` \
-            is `stentor user create`.\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the responses.\n"
+        let mut page = "# Operations\n\nThis page is generated. Each operation is a call of [the API](api.md), and has \
+            [a command](command-line.md).\nKeys in bold are required. `GET /api/v1/openapi.json` also describes the responses.\n"
             .to_owned();
         for entry in OPERATIONS.iter().filter(|entry| !entry.metadata.is_local) {
+            let command =
+                entry.metadata.part_of.map_or_else(|| command_name(entry.metadata.name), str::to_owned);
+            let anchor = command.replace(' ', "-");
             page += &format!(
-                "\n## `{}`\n\n{}. It needs the role `{}`.\n",
+                "\n## `{}`\n\n{}. It needs the role `{}`. Its command is \
+                 [`stentor {command}`](command-line.md#stentor-{anchor}).\n",
                 entry.metadata.name,
                 entry.summary(),
                 entry.metadata.role

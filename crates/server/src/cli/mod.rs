@@ -11,6 +11,8 @@ mod own_address;
 mod progress;
 mod proxy;
 mod public_address;
+#[cfg(test)]
+mod reference;
 mod restore;
 mod restore_folder;
 mod script;
