@@ -124,7 +124,7 @@ pub(crate) enum DocumentKind<'a> {
 
 /// The `_id` of a document.
 pub(crate) fn key_of(document: &RawDocument) -> Result<&str, StoreError> {
-    document.get_str("_id").map_err(|_| StoreError::Corrupt("a key that is no string"))
+    document.get_str("_id").map_err(|_| StoreError::Corrupt("a key that is not a string"))
 }
 
 /// True for the key of a lane's document.
@@ -163,7 +163,7 @@ fn parse_key(key: &str) -> Option<(RowOwner, DocumentKind<'_>)> {
 pub(crate) fn id_of(document: &RawDocument) -> Result<LogId, StoreError> {
     match parse(document)? {
         (_, DocumentKind::Entry { id, .. }) => Ok(id),
-        _ => Err(StoreError::Corrupt("a row that is no entry in a log")),
+        _ => Err(StoreError::Corrupt("expected a log entry, but found another kind of row")),
     }
 }
 

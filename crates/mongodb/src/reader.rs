@@ -135,7 +135,7 @@ fn run_query(
 
 fn record(document: &RawDocumentBuf) -> Result<StoredRecord, StoreError> {
     let (_, DocumentKind::Record { key, .. }) = parse(document)? else {
-        return Err(StoreError::Corrupt("a row that is no record"));
+        return Err(StoreError::Corrupt("expected a record, but found another kind of row"));
     };
     Ok(StoredRecord { key: key.into(), version: version_of(document)?, value: value_of(document)? })
 }

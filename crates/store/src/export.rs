@@ -20,13 +20,13 @@ pub struct ExportSummary {
 #[derive(Debug, thiserror::Error)]
 pub enum StoreExportError {
     /// The output could not be written.
-    #[error("the export could not be written: {0}. Check the destination and its free space")]
+    #[error("the backup could not be written: {0}. Check the destination and its free space")]
     Write(#[from] io::Error),
     /// The store could not be read.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The format level rose between the first line and the first row.
-    #[error("the store's format level was raised as the export began; run the export again")]
+    #[error("the store's format level was raised as the backup began; make the backup again")]
     LevelRose,
 }
 

@@ -47,7 +47,7 @@ pub enum RestoreError {
     #[error("the store is not empty; restore into a new store")]
     HasRows,
     /// A store in memory cannot be imported, because it is never saved.
-    #[error("nothing can be imported into the engine memory; set store.engine to a persistent engine")]
+    #[error("a backup cannot be restored into a store in memory; set store.engine to a persistent engine")]
     Memory,
     /// The store could not be opened.
     #[error(transparent)]
@@ -63,11 +63,11 @@ pub enum RestoreError {
     Level(#[from] FormatLevelError),
     /// A later version of this program wrote the export. No row was imported.
     #[error(
-        "the export has version {0}, but only 1 to {VERSION_MAX} are supported; use a later version of this program"
+        "the backup has version {0}, but only 1 to {VERSION_MAX} are supported; use a later version of this program"
     )]
     Newer(u32),
     /// The input does not begin like an export. No row was imported.
-    #[error("this is not a Stentor export; use a file written by `stentor backup`")]
+    #[error("this is not a backup of Stentor; use a file written by `stentor backup`")]
     NoExport,
     /// A line does not have this format.
     #[error("line {line}: {reason}. The file is damaged; use another copy")]
@@ -78,10 +78,10 @@ pub enum RestoreError {
         reason: String,
     },
     /// The export is incomplete.
-    #[error("the export is incomplete: it is truncated after line {0}; use a complete copy")]
+    #[error("the backup is incomplete: it is truncated after line {0}; use a complete copy")]
     Truncated(u64),
     /// The last line does not match the lines before it.
-    #[error("the export is damaged: its rows do not match its last line; use another copy")]
+    #[error("the backup is damaged: its rows do not match its last line; use another copy")]
     Damaged,
 }
 
@@ -319,7 +319,8 @@ impl<R: BufRead> ExportLineReader<R> {
             Err(error) if !is_whole && error.is_eof() => Err(RestoreError::Truncated(self.line)),
             // The parser's own message quotes the line, which may contain secrets.
             Err(error) => {
-                Err(self.line_error(format!("column {} does not match the export format", error.column())))
+                Err(self
+                    .line_error(format!("column {} does not match the format of a backup", error.column())))
             }
         }
     }

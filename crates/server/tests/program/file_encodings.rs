@@ -43,7 +43,7 @@ fn resaved_backup_is_restored() {
     fs::remove_dir_all(folder.join("data/store")).expect("removed");
     fs::write(folder.join("again"), &text[..text.len() - 10]).expect("written");
     let refused = String::from_utf8(run(folder, &["restore", "again"]).stderr).expect("text");
-    assert!(refused.contains("the export is incomplete: it is truncated after line"), "{refused}");
+    assert!(refused.contains("the backup is incomplete: it is truncated after line"), "{refused}");
 }
 
 #[test]

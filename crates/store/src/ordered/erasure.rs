@@ -65,7 +65,7 @@ pub(super) fn delete_entries(
         ScanDirection::Backward,
         &mut |key, value| {
             let (_, RowLocation::Log(id)) = layout::parse(key)? else {
-                return Err(StoreError::Corrupt("a row that is no entry in a log"));
+                return Err(StoreError::Corrupt("expected a log entry, but found another kind of row"));
             };
             if !has_room(value.len()) {
                 below = LogId(id.0.saturating_add(1));

@@ -133,7 +133,7 @@ impl<V: TableView> OwnerRows for PendingRows<'_, V> {
         let kept = self.first_unchanged(&start, written.unwrap_or(&end))?;
         match kept.as_ref().or(written).map(|key| layout::parse(key)).transpose()? {
             Some((_, RowLocation::Log(id))) => Ok(Some(id)),
-            Some(_) => Err(StoreError::Corrupt("a row that is no entry in a log")),
+            Some(_) => Err(StoreError::Corrupt("expected a log entry, but found another kind of row")),
             None => Ok(None),
         }
     }

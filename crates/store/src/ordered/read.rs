@@ -127,7 +127,9 @@ fn log_of(
     }
     view.scan(key_bounds, scan_direction, &mut |key, _| {
         let (_, RowLocation::Contact(_, id)) = layout::parse(key)? else {
-            return Err(StoreError::Corrupt("a row that is no entry by contact"));
+            return Err(StoreError::Corrupt(
+                "expected an entry of the index by contact, but found another kind of row",
+            ));
         };
         // The entry may have been lost with a damaged block.
         if let Some(row) = view.get(&keys.row(RowLocation::Log(id)))? {
@@ -176,7 +178,7 @@ fn records(
     }
     scan_limited(view, span, scan_direction, limit, |key, row| {
         let (_, RowLocation::Record(_, name)) = layout::parse(key)? else {
-            return Err(StoreError::Corrupt("a row that is no record among records"));
+            return Err(StoreError::Corrupt("expected a record, but found another kind of row"));
         };
         let (version, value) = layout::read_record(row)?;
         found.push(StoredRecord { key: name.into(), version, value: Bytes::copy_from_slice(value) });
@@ -197,7 +199,7 @@ fn log(
     }
     scan_limited(view, key_bounds, scan_direction, limit, |key, row| {
         let (_, RowLocation::Log(id)) = layout::parse(key)? else {
-            return Err(StoreError::Corrupt("a row that is no entry in a log"));
+            return Err(StoreError::Corrupt("expected a log entry, but found another kind of row"));
         };
         let (_, value) = layout::read_entry(row)?;
         found.push(LogRow { id, value: Bytes::copy_from_slice(value) });

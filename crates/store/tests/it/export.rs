@@ -207,12 +207,12 @@ fn import_accepts_a_path_with_a_trailing_slash() {
 fn import_error_names_the_line() {
     let row = |row: &str| format!("{{\"stentor_export\":1}}\n{row}\n");
     for (text, expected) in [
-        ("".to_owned(), "this is not a Stentor export"),
-        ("{\"stentor_export\":7}\n".to_owned(), "the export has version 7, but only 1 to 6 are supported"),
+        ("".to_owned(), "this is not a backup of Stentor"),
+        ("{\"stentor_export\":7}\n".to_owned(), "the backup has version 7, but only 1 to 6 are supported"),
         (row(r#"{"secret":{"owner":"","base64":"Bwc="}}"#), "line 2: the secret is not 32 bytes in base64"),
         (
             row(r#"{"tail":{"kind":"u","owner":"a@b.org","id":-1}}"#),
-            "line 2: column 46 does not match the export format",
+            "line 2: column 46 does not match the format of a backup",
         ),
         (
             row(r#"{"tail":{"kind":"ü","owner":"a@b.org","id":1}}"#),
@@ -223,8 +223,8 @@ fn import_error_names_the_line() {
             row(r#"{"entry":{"kind":"u","owner":"a","id":1,"base64":"?"}}"#),
             "line 2: its value is not valid base64",
         ),
-        (row(r#"{"folder":{}}"#), "line 2: column 9 does not match the export format"),
-        (row(r#"{"end":{"rows":0,"sha256":""}}"#), "the export is damaged"),
+        (row(r#"{"folder":{}}"#), "line 2: column 9 does not match the format of a backup"),
+        (row(r#"{"end":{"rows":0,"sha256":""}}"#), "the backup is damaged"),
     ] {
         let error = restore(&mut MemoryBackend::new(), text.as_bytes()).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{text}: {error}");
