@@ -34,7 +34,7 @@ impl FromStr for UploadName {
             .find(|name| name.len() == 32 && is_url_safe(name))
             .or_else(|| imported_slot(text))
             .map(|slot| Self(stored_file_name(slot)))
-            .ok_or("specify the file's URL, or its 32-character name")
+            .ok_or("specify the file's URL, or its 32-character id")
     }
 }
 
@@ -153,7 +153,7 @@ impl Operation for List {
             })
             .collect();
         rows.sort();
-        table(&["UPLOADED", "NAME", "SIZE", "FILE NAME"], &rows)
+        table(&["UPLOADED", "ID", "SIZE", "FILE NAME"], &rows)
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
@@ -165,7 +165,7 @@ impl Operation for List {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
-    /// The file's URL, or its name
+    /// The file's URL, or its 32-character id
     #[arg(allow_hyphen_values = true)]
     pub file: UploadName,
     /// Delete the file only if this account uploaded it

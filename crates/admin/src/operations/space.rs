@@ -9,7 +9,7 @@ use stentor_entity_core::admin_tasks::storage_usage::StorageUsage;
 use tokio::sync::Semaphore;
 
 use super::files;
-use crate::cli::table;
+use crate::cli::{plural, table};
 use crate::inputs::DomainInput;
 use crate::limits::{CONCURRENT_MEASUREMENTS_MAX, CONTROL_PAGE_ENTRIES_MAX};
 use crate::walk::{EntityWalk, WalkTarget};
@@ -122,7 +122,9 @@ impl SpaceReport {
             .entries
             .iter()
             .map(|entry| vec![entry.jid.clone(), entry.count.to_string(), size(entry.bytes)]);
-        let sum = vec![format!("all {}", self.owners), self.count.to_string(), size(self.bytes)];
+        let [owner_title, ..] = header;
+        let owners = plural(self.owners, &owner_title.to_lowercase());
+        let sum = vec![format!("total ({owners})"), self.count.to_string(), size(self.bytes)];
         table(&header, &rows.chain([sum]).collect::<Vec<_>>())
     }
 }
@@ -217,5 +219,22 @@ async fn measure(context: &AdminContext, owner: &EntityKey) -> OperationResult<S
             });
         }
         storage_usage.add_results(&context.read_with_retry(owner, queries).await?);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_row_is_the_total_of_all_that_were_counted() {
+        let entries = vec![SpaceEntry { jid: "juliet@example.org".to_owned(), count: 2, bytes: 5 }];
+        let report = SpaceReport { entries, owners: 3, count: 4, bytes: 9 };
+        let expected = [
+            "ACCOUNT             FILES  SIZE",
+            "juliet@example.org  2      5 B",
+            "total (3 accounts)  4      9 B",
+        ];
+        assert_eq!(report.format_output(["ACCOUNT", "FILES", "SIZE"]), expected);
     }
 }

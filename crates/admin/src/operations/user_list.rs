@@ -383,7 +383,7 @@ impl Operation for Show {
             format!("account:           {}", user.jid),
             format!("mechanisms:        {}", user.mechanisms.join(", ")),
             format!("contacts:          {}", user.contacts),
-            format!("messages waiting:  {}", user.offline_messages),
+            format!("offline messages:  {}", user.offline_messages),
             format!("sessions:          {}", user.sessions.len()),
         ];
         if let Some(disabled) = &user.disabled {

@@ -77,14 +77,22 @@ fn count_line(kind: &str, count: u64) -> String {
         "subscriptions to nodes" => "subscription to a node",
         _ => kind.strip_suffix('s').unwrap_or(kind),
     };
-    format!("{count:>9}  {noun}")
+    format!("{count:>9}  {}", for_people(noun))
+}
+
+/// A kind or a reason in the words of the manual. The JSON keeps its released keys, which say "waiting messages".
+fn for_people(key: &str) -> String {
+    match key.strip_prefix("waiting message") {
+        Some(rest) => format!("offline message{rest}"),
+        None => key.to_owned(),
+    }
 }
 
 /// Formats the findings of one section, followed by `advice` if there are any.
 fn findings(findings: &BTreeMap<String, MigrationFinding>, advice: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (reason, MigrationFinding { count, names }) in findings {
-        lines.push(format!("{count:>9}  {reason}"));
+        lines.push(format!("{count:>9}  {}", for_people(reason)));
         let more = (names.len() > NAMES_DISPLAYED_MAX).then(|| "and more; use --json to list all".to_owned());
         lines.extend(
             names
@@ -112,5 +120,17 @@ mod tests {
         summary.report.record_omitted("juliet@example.org", "vCards: its XML is invalid");
         let text = summary.lines("Imported:").join("\n");
         assert!(text.contains("If you do not need them") && !text.contains(CHANGED_ADVICE), "{text}");
+    }
+
+    #[test]
+    fn text_says_offline_messages_and_json_keeps_its_key() {
+        let mut summary = TransferSummary::default();
+        summary.report.count("waiting messages", 1);
+        summary.report.record_omitted("juliet@example.org", "waiting messages: its XML is invalid");
+        let text = summary.lines("Imported:").join("\n");
+        assert!(text.contains("1  offline message\n"), "{text}");
+        assert!(text.contains("1  offline messages: its XML is invalid"), "{text}");
+        let json = serde_json::to_value(&summary).unwrap();
+        assert_eq!(json["counts"]["waiting messages"], 1);
     }
 }
