@@ -85,7 +85,7 @@ fn report_of_a_spammer_reaches_the_operator() -> Result {
     if response.contains(counter) { Ok(()) } else { Err(response) }
 }
 
-/// docs/compliance.md must have a row for each line that the script prints about the suites.
+/// docs/specifications.md must have a row for each line that the script prints about the suites.
 #[test]
 #[ignore = "needs slixmpp"]
 fn server_meets_the_compliance_suites() -> Result {
@@ -110,7 +110,7 @@ fn server_meets_the_compliance_suites() -> Result {
     command.arg(starttls.ip().to_string());
     command.args([starttls.port(), tls.port(), web.port(), components.port()].map(|port| port.to_string()));
     let table = scripted_scenario::run_script(command.arg(DOMAIN).arg(server.ca_file()), &server)?;
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compliance.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/specifications.md");
     let page = fs::read_to_string(page).map_err(fault)?;
-    if page.contains(&table) { Ok(()) } else { Err(format!("docs/compliance.md is to have\n{table}")) }
+    if page.contains(&table) { Ok(()) } else { Err(format!("docs/specifications.md is to have\n{table}")) }
 }
