@@ -50,7 +50,7 @@ pub struct HostConfig {
     /// True if a client certificate without an XMPP address logs in to the account in its common name (CN).
     pub client_common_names: bool,
     /// True if a message is written to disk before the server acknowledges it. If false, messages are kept only in
-    /// memory, as in most other servers.
+    /// memory.
     pub keep: bool,
     /// True if the host has a message archive (XEP-0313). Messages that are kept only in memory are never archived.
     pub archive: bool,
