@@ -1,13 +1,15 @@
 """A preprocessor for mdBook, which book.toml names.
 
 It moves the pages of the repository's root into the site, and lists the decisions. A link to a source file, which the
-site does not have, becomes the file's path. It fails if a page is missing in SUMMARY.md, or if a link leads nowhere.
+site does not have, becomes the file's path. It fails if a page is missing in SUMMARY.md, or if a link or a
+redirect leads nowhere.
 """
 
 import json
 import posixpath
 import re
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -59,6 +61,23 @@ def move(page: Chapter, pages: set[str]) -> None:
     page["content"] = LINK.sub(moved, page["content"])
 
 
+def anchors(content: str) -> set[str]:
+    """The names of the page's headings in links."""
+    headings = re.findall(r"^#+ (.*)", content, re.MULTILINE)
+    return {re.sub(r"[^\w-]", "", heading.lower().replace(" ", "-")) for heading in headings}
+
+
+def check_redirects(pages: dict[str, Chapter]) -> None:
+    """Fails if a redirect of book.toml leads to a page or a heading that the site does not have."""
+    settings = tomllib.loads((DOCS.parent / "book.toml").read_text(encoding="utf-8"))
+    contents = {in_site(path): page["content"] for path, page in pages.items()}
+    for source, target in settings["output"]["html"]["redirect"].items():
+        file, _, anchor = target.partition("#")
+        content = contents.get(file.removesuffix(".html") + ".md")
+        if content is None or (anchor and anchor not in anchors(content)):
+            sys.exit(f"book.toml: {source} leads to {target}, which the site does not have")
+
+
 def main() -> None:
     _, book = json.load(sys.stdin.buffer)
     add_decisions(next(chapter for chapter in chapters(book["items"]) if chapter["name"] == "Decisions"))
@@ -66,6 +85,7 @@ def main() -> None:
     missing = {file.name for file in DOCS.glob("*.md")} - {"SUMMARY.md", *pages}
     if missing:
         sys.exit(f"SUMMARY.md lacks {', '.join(sorted(missing))}")
+    check_redirects(pages)
     for page in pages.values():
         move(page, set(pages))
     json.dump(book, sys.stdout)

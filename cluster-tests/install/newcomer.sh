@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows docs/install.md and docs/operate.md inside of a new Debian system: each command that stands there, and after each
+# Follows docs/install.md and docs/backup.md inside of a new Debian system: each command that stands there, and after each
 # part what it promises. Beside this file lie the pages, the package in first/, and one of a later version in second/.
 set -euo pipefail
 HERE=$(dirname "$(readlink -f "$0")")
@@ -119,8 +119,8 @@ chat to-absent
 systemctl kill --signal KILL stentor
 chat catch-up
 
-follow operate.md "Is the server well?"
-follow operate.md "Logs"
+follow monitoring.md "Check that the server is running"
+follow monitoring.md "Logs"
 follow rooms.md "Create, configure and delete rooms"
 follow history.md "Export or delete a user's messages"
 follow web.md "Invite users with a link or QR code"
@@ -130,26 +130,26 @@ bash -ex -c "$(fenced sh web.md "List and remove devices (FAST tokens)" | grep -
 
 step "A backup, and back to it"
 chat to-absent
-follow operate.md "Make a backup of the database"
+follow backup.md "Make a backup of the database"
 chat catch-up
-follow operate.md "Restore a backup"
+follow backup.md "Restore a backup"
 chat catch-up
 
 step "The confined service has made a backup by itself, and an empty server is restored from a later one"
 stentor --json backups list | grep '"is_scheduled": *true'
 chat to-absent
-follow operate.md "Scheduled backups"
+follow backup.md "Scheduled backups"
 backup=$(stentor backups list | awk 'NR == 2 { print $NF }')
 systemctl stop stentor
 rm -r /var/lib/stentor/{store,secret,uploads}
-bash -ex -c "$(fenced console operate.md "Restore a scheduled backup" | sed "s|^\$ ||; s|/var/backups/stentor/.*|$backup|")"
+bash -ex -c "$(fenced console backup.md "Restore a scheduled backup" | sed "s|^\$ ||; s|/var/backups/stentor/.*|$backup|")"
 chat catch-up
 
 step "cluster.md: the certificates of members"
 mkdir members && cd members
 bash -ex -c "$(fenced sh cluster.md | grep 'stentor cluster init')"
 cd cluster
-bash -ex -c "$(fenced sh cluster.md "Certificates of your own authority")"
+bash -ex -c "$(fenced sh cluster.md "Use your own CA for the cluster")"
 openssl verify -CAfile authority.crt a.crt d.crt
 cd /run/world
 
@@ -159,8 +159,8 @@ chat invited "$(grep -o -m 1 'https://example.org:5443/invite/[^ ]*' invited)"
 
 cp /etc/stentor/stentor.toml before.toml
 echo '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 2 2"><circle cx="1" cy="1" r="1"/></svg>' >"$HERE/logo.svg"
-configure branding.md "Set the name, the logo and the terms"
-follow branding.md "Set the name, the logo and the terms"
+configure web.md "Branding: your own name, logo and terms"
+follow web.md "Branding: your own name, logo and terms"
 python3 - <<'PYTHON'
 import urllib.request as web
 page = web.urlopen("https://example.org:5443/account/").read().decode()

@@ -1,4 +1,4 @@
-// node screenshots.mjs LINK WEB FOLDER: follows docs/console-tasks.md on the server of scripts/screenshots, and saves the
+// node screenshots.mjs LINK WEB FOLDER: follows docs/console.md on the server of scripts/screenshots, and saves the
 // manual's pictures to the folder. WEB is the address at which this machine reaches the server's web port.
 import { tell } from "../common.mjs";
 import { blank, close, consoles } from "./browser.mjs";

@@ -59,7 +59,7 @@ pub(crate) struct SimPlan {
 /// The time for members to join a cluster, and for creating accounts.
 const CLUSTER_SETUP_TIME: u64 = 30_000;
 
-/// The lowest limit with which a full inbox evicts its oldest messages (`docs/promise.md`).
+/// The lowest limit with which a full inbox evicts its oldest messages (`docs/limits.md`).
 pub(crate) const EVICTING_LIMIT_MIN: usize = 100;
 
 /// The messages that an inbox holds with [`SimOptions::has_small_inboxes`].

@@ -1,4 +1,4 @@
-//! The elements of MucSub, as ejabberd has them. `docs/rooms.md` lists the differences.
+//! The elements of MucSub, as ejabberd has them. `docs/protocol.md` lists the differences.
 
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, MessageType, Stanza, ns};

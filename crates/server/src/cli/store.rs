@@ -22,7 +22,7 @@ pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), Cli
         StoreAccess::Store(config) => with_store(&config, |store| Ok(check.run_on(store)?)),
     }?;
     output.print(&report, |report| check.format_output(report))?;
-    let advice = "the store is damaged: see \"A damaged disk\" in docs/operate.md";
+    let advice = "the store is damaged: see \"A damaged disk\" in docs/troubleshooting.md";
     if report.damage.is_empty() { Ok(()) } else { Err(CliError::new(ControlErrorKind::Fault, advice)) }
 }
 

@@ -19,7 +19,7 @@ impl MessageHistory {
     /// Checks that stored and live messages reach a stream in order. The client with this address must have accepted
     /// messages since its login. Call it before [`Self::receive`].
     ///
-    /// A repeat has no position, and neither has a message to another device (`docs/promise.md`).
+    /// A repeat has no position, and neither has a message to another device (`docs/protocol.md`).
     pub(crate) fn check_position(&mut self, delivery: ObservedDelivery, jid: &FullJid) {
         let ObservedDelivery { id, client, stream, .. } = delivery;
         let Some(message) = self.messages.get(&id) else { return };

@@ -16,7 +16,7 @@ const CHATS_PER_PAGE: usize = 30;
 pub(super) struct ShownMessages {
     all: BTreeSet<String>,
     /// Those from before a crash. It can lose their acknowledgements, so an app skips one repetition of each
-    /// (docs/promise.md). Any other repetition appears on the screen.
+    /// (docs/protocol.md). Any other repetition appears on the screen.
     repeatable: BTreeSet<String>,
 }
 

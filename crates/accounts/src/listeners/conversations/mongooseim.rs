@@ -1,5 +1,5 @@
 //! The list in the form of MongooseIM, which apps have built in. It adds boxes, muting, and read markers by request.
-//! `docs/history.md` lists the requests. All others are refused.
+//! `docs/app-chats.md` lists the requests. All others are refused.
 
 use super::ConversationView;
 use super::page::{self, ChatQuery, add_forwarded};
