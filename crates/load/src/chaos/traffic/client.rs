@@ -434,7 +434,7 @@ impl ChaosClient {
                 self.connection.send(&presence);
             }
             3 if plan.has(TrafficKind::Logins) => return Some(DisconnectReason::Crash),
-            // A closed stream finishes its publications, so a retry would be a new one (`docs/nodes.md`).
+            // A closed stream finishes its publications, so a retry would be a new one (`docs/protocol.md`).
             4 if plan.has(TrafficKind::Logins) && !self.requests.is_publishing() => {
                 return Some(DisconnectReason::Logout);
             }

@@ -80,7 +80,7 @@ fn check_carbons(history: &RunHistory, findings: &mut CheckFindings) {
     }
 }
 
-/// Milliseconds for which the server waits for a new client's presence (`docs/promise.md`).
+/// Milliseconds for which the server waits for a new client's presence (`docs/protocol.md`).
 const FIRST_PRESENCE_WAIT: u64 = 3_000;
 
 /// Checks each arrival and each error.
