@@ -62,6 +62,7 @@ impl RuntimeHandle {
         // The store can only have a later level once this process is no longer a member.
         let level = level.min(FormatLevel::NEWEST);
         if level > self.level() {
+            self.store().activate_level(level);
             self.shared.settings.replace(|before| {
                 let mut hosts = before.clone();
                 hosts.level = level;

@@ -310,6 +310,7 @@ impl Runtime {
         store: Store,
         key_deriver: KeyDeriver,
     ) -> Result<Self, RuntimeStartError> {
+        store.activate_level(hosts.level);
         let mut arbiters = Vec::new();
         let mut routers = Vec::new();
         for number in 0..count.max(1) {

@@ -140,7 +140,7 @@ fn import_draft(
 ) -> Result<RestoreSummary, RestoreError> {
     let mut backend = open_backend(&StoreConfig { directory: draft.to_owned(), ..config.clone() })?;
     backend.reader().format().set_level(level)?;
-    let summary = restore_lanes::write(&mut *backend, |batches| copy_rows(&mut reader, batches))?;
+    let summary = restore_lanes::write(&mut *backend, |batches| copy_rows(&mut reader, level, batches))?;
     drop(backend);
     fs::rename(draft, &config.directory)?;
     stentor_files::sync_name(&config.directory)?;
@@ -199,7 +199,7 @@ impl<R: BufRead> PreparedRestore<R> {
         let Self { mut reader, level } = self;
         backend.reader().format().set_level(level)?;
         before_rows()?;
-        restore_lanes::write(backend, |batches| copy_rows(&mut reader, batches))
+        restore_lanes::write(backend, |batches| copy_rows(&mut reader, level, batches))
     }
 }
 
@@ -228,13 +228,14 @@ pub fn verify(from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
     read_rows(&mut reader, |_| Ok(()))
 }
 
-/// Adds the rows of the export to the batches.
+/// Adds the rows of the export to the batches, for a store of this level.
 fn copy_rows(
     reader: &mut ExportLineReader<impl BufRead>,
+    level: FormatLevel,
     batches: &mut RestoreBatcher,
 ) -> Result<RestoreSummary, RestoreError> {
     read_rows(reader, |mut row| {
-        compression::compress_row(&mut row);
+        compression::compress_row(level, &mut row);
         batches.push(row)
     })
 }

@@ -13,11 +13,12 @@ use crate::{compression, sweeper, writer};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use stentor_engine::{
-    CommitError, EntityKey, Epoch, GateError, Histogram, QueryResult, StoreQuery, StoreWrite, WriteSet,
+    CommitError, EntityKey, Epoch, FormatLevel, GateError, Histogram, QueryResult, StoreQuery, StoreWrite,
+    WriteSet,
 };
 
 /// The storage engine.
@@ -221,6 +222,8 @@ impl Drop for WriteCork {
 struct StoreInner {
     sets: Arc<BoundedQueue<(u16, WriteSet)>>,
     rejects_orphans: bool,
+    /// The number of the format level that writes may use.
+    active_level: AtomicU16,
     readers: ReaderPools,
     statements: Arc<AtomicU64>,
     format: Arc<dyn StoreFormat>,
@@ -305,6 +308,7 @@ impl Store {
         let inner = StoreInner {
             sets,
             rejects_orphans: backend.rejects_orphans(),
+            active_level: AtomicU16::new(FormatLevel::PREVIOUS.number()),
             readers,
             statements,
             format: backend.reader().format(),
@@ -338,6 +342,12 @@ impl Store {
 
     pub(crate) fn secret(&self) -> Option<StoreSecret> {
         self.secret
+    }
+
+    /// Lets later writes use this format level, which the store must have reached. Until then they use
+    /// [`FormatLevel::PREVIOUS`].
+    pub fn activate_level(&self, level: FormatLevel) {
+        self.inner.active_level.store(level.number(), Ordering::Relaxed);
     }
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.
@@ -379,7 +389,8 @@ impl Store {
 
     fn push(&self, is_corked: bool, arbiter: u16, mut set: WriteSet) -> Result<(), (GateError, WriteSet)> {
         // On the caller's thread, because the one writer limits the rate of an embedded store.
-        compression::compress_set(&mut set);
+        let level = FormatLevel::new(self.inner.active_level.load(Ordering::Relaxed));
+        compression::compress_set(level, &mut set);
         let weight = set.writes.iter().map(StoreWrite::bytes).sum();
         let given_back = |(why, (_, set)): (EnqueueError, (u16, WriteSet))| (GateError::from(why), set);
         self.inner.sets.push_as(is_corked, arbiter, weight, (arbiter, set)).map_err(given_back)

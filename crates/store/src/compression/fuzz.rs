@@ -2,7 +2,7 @@
 
 use super::codec::{END, START, compress, decompress};
 use crate::limits::COMPRESSED_ENTRY_BYTES_MAX;
-use stentor_engine::LogId;
+use stentor_engine::{FormatLevel, LogId};
 
 /// Reads the bytes as a stored entry, and compresses them as the content of one.
 ///
@@ -15,7 +15,9 @@ pub fn fuzz_entry(bytes: &[u8]) {
         assert!(entry.len() <= COMPRESSED_ENTRY_BYTES_MAX);
     }
     let entry = [START, bytes, END].concat();
-    if let Some(stored) = compress(owner, id, &entry) {
-        assert_eq!(decompress(owner, id, &stored), Some(entry));
+    for level in [FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
+        if let Some(stored) = compress(level, owner, id, &entry) {
+            assert_eq!(decompress(owner, id, &stored).as_deref(), Some(&entry[..]));
+        }
     }
 }

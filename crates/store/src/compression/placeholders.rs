@@ -58,7 +58,7 @@ pub(super) fn insert(owner: &str, mut rest: &[u8], text: &mut Vec<u8>, data: &mu
 
 /// Appends the text that [`insert`] got. `None` if the data does not match the placeholders, or `out` gets too long.
 pub(super) fn expand(owner: &str, mut text: &[u8], mut data: &[u8], out: &mut Vec<u8>) -> Option<()> {
-    while let Some(position) = text.iter().position(|byte| is_placeholder(*byte)) {
+    while let Some(position) = next_placeholder(text) {
         out.extend_from_slice(text.split_off(..position)?);
         match *text.split_off_first()? {
             OWNER => out.extend_from_slice(owner.as_bytes()),
@@ -75,8 +75,13 @@ pub(super) fn expand(owner: &str, mut text: &[u8], mut data: &[u8], out: &mut Ve
     data.is_empty().then_some(())
 }
 
-fn is_placeholder(byte: u8) -> bool {
-    (OWNER..=BASE64).contains(&byte)
+/// Skips whole chunks first, in a search that the compiler vectorises.
+fn next_placeholder(text: &[u8]) -> Option<usize> {
+    const CHUNK: usize = 16;
+    let (chunks, _) = text.as_chunks::<CHUNK>();
+    let is_plain = |chunk: &&[u8; CHUNK]| chunk.iter().fold(true, |all, byte| all & (*byte > BASE64));
+    let skipped = CHUNK * chunks.iter().take_while(is_plain).count();
+    Some(skipped + text.get(skipped..)?.iter().position(|byte| (OWNER..=BASE64).contains(byte))?)
 }
 
 fn domain_of(owner: &str) -> &str {

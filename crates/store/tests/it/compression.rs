@@ -22,9 +22,10 @@ fn samples() -> [&'static str; 3] {
     [1, 4, 7].map(|line| GOLDEN.lines().nth(line).unwrap())
 }
 
-/// Writes as an entity does.
+/// Writes as an entity does, at the store's level.
 fn write_compressed(engine_fixture: &mut EngineFixture, write: StoreWrite) {
     engine_fixture.with_store(|store| {
+        store.activate_level(store.format().level().unwrap());
         assert!(store.write(0, set(&user(JULIET), vec![write])).is_ok());
     });
 }
@@ -38,12 +39,16 @@ fn query_as(engine_fixture: &mut EngineFixture, owner: &str, query: StoreQuery) 
     receiver.recv().unwrap().remove(0)
 }
 
-/// The bytes that the engine has for each of Juliet's entries.
-fn stored_lengths(engine_fixture: &mut EngineFixture) -> Vec<usize> {
+/// What the engine has for each of Juliet's entries.
+fn stored_values(engine_fixture: &mut EngineFixture) -> Vec<Vec<u8>> {
     let QueryResult::Log(rows) = engine_fixture.query(&user(JULIET), after(0, 9)) else {
         panic!("{}: the log cannot be read", engine_fixture.name)
     };
-    rows.iter().map(|row| row.value.len()).collect()
+    rows.iter().map(|row| row.value.to_vec()).collect()
+}
+
+fn stored_lengths(engine_fixture: &mut EngineFixture) -> Vec<usize> {
+    stored_values(engine_fixture).iter().map(Vec::len).collect()
 }
 
 fn backup(engine_fixture: &mut EngineFixture) -> String {
@@ -97,6 +102,26 @@ fn restore_compresses_and_backup_has_xml(engines: Engines) {
 }
 test_each_engine!(restore_compresses_and_backup_has_xml);
 
+/// The first byte of each of Juliet's stored entries.
+fn stored_formats(engine_fixture: &mut EngineFixture) -> Vec<u8> {
+    stored_values(engine_fixture).iter().map(|value| value[0]).collect()
+}
+
+/// Until an upgrade is finished, the previous release may read the store again.
+#[test]
+fn phrases_are_written_and_restored_only_at_level_5() {
+    let [received, ..] = samples();
+    for (level, format) in [(FormatLevel::PREVIOUS, 0xf8), (FormatLevel::NEWEST, 0xf9)] {
+        let mut source = EngineFixture::new(StorageEngine::Memory);
+        source.backend().reader().format().set_level(level).unwrap();
+        write_compressed(&mut source, append_of(ID, Some(ROMEO), received));
+        assert_eq!(stored_formats(&mut source), [format]);
+        let mut target = EngineFixture::new(StorageEngine::Memory);
+        restore(target.backend(), backup(&mut source).as_bytes()).unwrap();
+        assert_eq!(stored_formats(&mut target), [format]);
+    }
+}
+
 /// The bytes of the table `log` and its indexes for one message of 100 bytes, which is in two archives.
 fn postgres_bytes_per_message(is_level_3: bool) -> u64 {
     const USERS: u64 = 100;
@@ -123,6 +148,7 @@ fn postgres_bytes_per_message(is_level_3: bool) -> u64 {
         }
     } else {
         engine_fixture.with_store(|store| {
+            store.activate_level(FormatLevel::NEWEST);
             for set in (1..=ENTRIES).flat_map(sets_of) {
                 assert!(store.write(0, set).is_ok());
             }
