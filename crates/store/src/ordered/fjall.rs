@@ -11,10 +11,11 @@
 //! rarer.
 //!
 //! Two threads keep the worker from delaying commits: `writeback.rs` syncs its tables in small steps, and `cleanup.rs`
-//! frees what it has replaced.
+//! frees what it has replaced. `priority.rs` keeps it from taking the arbiters' CPU time.
 
 mod cleanup;
 mod periodic;
+mod priority;
 mod writeback;
 
 use super::{KeyBounds, OrderedTable, RowChanges, ScanDirection, TableView, journal, quarantine, salvage};
@@ -37,8 +38,9 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 use writeback::TableWriteback;
 
-/// The size at which the memtable is sealed. fjall's own limit is 64 MiB.
-const MEMTABLE_BYTES_MAX: u64 = 63 << 20;
+/// The size at which the memtable is sealed. It must be below fjall's own limit of 64 MiB. A larger memtable makes each
+/// insertion slower and each flush longer. A smaller one causes more merges.
+const MEMTABLE_BYTES_MAX: u64 = 32 << 20;
 /// The most sealed memtables that are not flushed. With one more, fjall's commits wait, even if its worker has ended.
 const SEALED_MAX: usize = 3;
 /// The pause until a commit looks again whether the worker has flushed one.
@@ -153,7 +155,7 @@ impl OpenDatabase {
         }
         // `journal.rs` reads the journal, and its rows are soon in a table.
         let builder = || Database::builder(&files).journal_compression(CompressionType::None);
-        let open = || builder().cache_size(cache_bytes).worker_threads(1).open();
+        let open = || priority::in_background(|| builder().cache_size(cache_bytes).worker_threads(1).open())?;
         let database = match open() {
             // fjall reads the index and the metadata of each table at once.
             Err(fjall::Error::Storage(_)) => {

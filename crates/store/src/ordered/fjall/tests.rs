@@ -21,7 +21,7 @@ fn full_memtable_is_sealed_without_the_worker() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::builder(folder.path()).worker_threads_unchecked(0).open().unwrap();
     let open_database = OpenDatabase::from_database(database).unwrap();
-    for key in 0..10 {
+    for key in 0..6 {
         open_database.commit(&[RowChanges::from([(vec![key], Some(vec![key; 8 << 20]))])]).unwrap();
     }
     assert_eq!(open_database.rows.sealed_memtable_count(), 1);
