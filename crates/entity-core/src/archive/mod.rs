@@ -18,6 +18,7 @@ use crate::delivery::entry::contact;
 use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use bytes::Bytes;
 use metadata::MetadataQuery;
+use std::sync::Arc;
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery, StoredRecord};
 use stentor_xml::Element;
 use stentor_xmpp::{FullJid, IqType, Jid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
@@ -87,15 +88,18 @@ pub enum ArchiveStep {
 pub struct ArchiveResult {
     /// Its log entry.
     pub id: LogId,
-    /// The start tag of the result.
-    start_tag: String,
+    /// The start tag of the result, up to the value of its id. The results of a page share it.
+    tag_start: Arc<str>,
+    /// The id that the client gets, escaped.
+    public_id: String,
     forwarded: ForwardedMessage,
 }
 
 impl ArchiveResult {
     /// The message that carries the result to a client. `archive` is the address of the archive.
     pub fn to_message(&self, archive: &Jid, to: &FullJid) -> Bytes {
-        self.forwarded.wrap(MessageType::Normal, archive, to, (&self.start_tag, "</result>"))
+        let start_tag = [&self.tag_start, self.public_id.as_str(), "'>"];
+        self.forwarded.wrap(MessageType::Normal, archive, to, (&start_tag, "</result>"))
     }
 }
 

@@ -10,6 +10,7 @@ use crate::stanza::xep_0059_paging::{RsmRequest, resolve_id, set};
 use crate::stanza::xep_0203_delay::parse_timestamp;
 use crate::stanza::xep_0297_forwarding::ForwardedMessage;
 use core::ops::RangeInclusive;
+use std::sync::Arc;
 use stentor_engine::{LogId, LogRow, StoreQuery, StoredRecord};
 use stentor_xml::{Element, ElementBuilder, ElementRef, escape_attribute};
 use stentor_xmpp::{Jid, StanzaCondition, StanzaError, ns};
@@ -256,6 +257,7 @@ impl ArchiveSearch {
             }
         }
         let wanted: &[LogRow] = if self.page.max == 0 { &[] } else { rows };
+        self.found.reserve(wanted.len().min(self.page.max));
         let mut unread = wanted.iter();
         while let Some(row) = unread.next() {
             let Some((stanza, at)) = message(row) else { continue };
@@ -308,17 +310,17 @@ impl ArchiveSearch {
         if is_flipped {
             found.reverse();
         }
-        let mut attributes = String::new();
+        let mut tag_start = format!("<result xmlns='{}", ns::ARCHIVE);
         if let Some(query_id) = query_id {
-            attributes.push_str(" queryid='");
-            escape_attribute(&query_id, &mut attributes);
-            attributes.push('\'');
+            tag_start.push_str("' queryid='");
+            escape_attribute(&query_id, &mut tag_start);
         }
+        tag_start.push_str("' id='");
+        let tag_start = Arc::<str>::from(tag_start);
         let result = |(id, name, forwarded): (LogId, String, ForwardedMessage)| {
-            let mut start_tag = format!("<result xmlns='{}'{attributes} id='", ns::ARCHIVE);
-            escape_attribute(&name, &mut start_tag);
-            start_tag.push_str("'>");
-            ArchiveResult { id, start_tag, forwarded }
+            let mut public_id = String::with_capacity(name.len());
+            escape_attribute(&name, &mut public_id);
+            ArchiveResult { id, tag_start: Arc::clone(&tag_start), public_id, forwarded }
         };
         ArchiveStep::Respond(found.into_iter().map(result).collect(), fin(is_complete, set(edges, count)))
     }

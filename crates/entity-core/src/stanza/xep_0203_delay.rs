@@ -1,15 +1,26 @@
 //! XEP-0203 Delayed Delivery, version 2.0: the time at which a delayed message was received.
 
 use jiff::Timestamp;
-use jiff::fmt::temporal::Pieces;
+use jiff::fmt::temporal::{DateTimePrinter, Pieces};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{Stanza, ns};
 
+const PRINTER: DateTimePrinter = DateTimePrinter::new().precision(Some(3));
+
 /// Milliseconds since 1970 UTC in the format of XEP-0082. A time beyond the calendar becomes its last one.
 pub fn timestamp(unix: u64) -> String {
+    PRINTER.timestamp_to_string(&to_timestamp(unix))
+}
+
+/// Appends the [`timestamp`].
+pub(crate) fn write_timestamp(unix: u64, out: &mut Vec<u8>) {
+    // Writing to a `Vec` cannot fail.
+    let _ = PRINTER.print_timestamp(&to_timestamp(unix), out);
+}
+
+fn to_timestamp(unix: u64) -> Timestamp {
     let millis = i64::try_from(unix).unwrap_or(i64::MAX);
-    let time = Timestamp::from_millisecond(millis).unwrap_or(Timestamp::MAX);
-    format!("{time:.3}")
+    Timestamp::from_millisecond(millis).unwrap_or(Timestamp::MAX)
 }
 
 /// Reads a time in the format of XEP-0082. Returns milliseconds since 1970 UTC, rounded down and rounded up. A time

@@ -2,15 +2,27 @@
 
 use super::content::{write_attribute, write_plain};
 use super::{IqType, MessageType, PresenceType, Stanza, StanzaType};
-use crate::Jid;
+use crate::{Jid, ns};
 use bytes::Bytes;
 
 impl Stanza {
     /// Appends the stanza, for a stream or store with the default namespace `jabber:client`.
     pub fn write_to(&self, out: &mut Vec<u8>) {
+        self.write(false, out);
+    }
+
+    /// Appends the stanza with its namespace, as the child of an element in another one.
+    pub fn write_with_namespace(&self, out: &mut Vec<u8>) {
+        self.write(true, out);
+    }
+
+    fn write(&self, has_namespace: bool, out: &mut Vec<u8>) {
         let (name, stanza_type) = self.stanza_type.names();
         out.push(b'<');
         out.extend_from_slice(name.as_bytes());
+        if has_namespace {
+            write_plain(" xmlns='", ns::CLIENT.as_bytes(), out);
+        }
         for (start, address) in [(" to='", &self.to), (" from='", &self.from)] {
             match address {
                 Some(address) if address.is_plain() => write_plain(start, address.as_str().as_bytes(), out),
@@ -55,8 +67,11 @@ impl Stanza {
     pub fn size(&self) -> usize {
         let attribute = |name: usize, value: Option<&str>| value.map_or(0, |value| name + value.len() + 4);
         let (name, stanza_type) = self.stanza_type.names();
-        let declarations: usize =
-            self.content.declarations().map(|(prefix, ns)| attribute(6 + prefix.len(), Some(ns))).sum();
+        let declarations: usize = self
+            .content
+            .declarations()
+            .map(|(prefix, namespace)| attribute(6 + prefix.len(), Some(namespace)))
+            .sum();
         let payload: usize = self.content.payload().map(<[u8]>::len).sum();
         let tags = if payload == 0 { name.len() + 3 } else { 2 * name.len() + 5 };
         tags + attribute(2, self.to.as_ref().map(Jid::as_str))

@@ -54,10 +54,10 @@ impl Resource {
 }
 
 /// The start and end tags around a copy.
-const fn tags(direction: StanzaDirection) -> (&'static str, &'static str) {
+const fn tags(direction: StanzaDirection) -> (&'static [&'static str], &'static str) {
     match direction {
-        StanzaDirection::Sent => ("<sent xmlns='urn:xmpp:carbons:2'>", "</sent>"),
-        StanzaDirection::Received => ("<received xmlns='urn:xmpp:carbons:2'>", "</received>"),
+        StanzaDirection::Sent => (&["<sent xmlns='urn:xmpp:carbons:2'>"], "</sent>"),
+        StanzaDirection::Received => (&["<received xmlns='urn:xmpp:carbons:2'>"], "</received>"),
     }
 }
 
