@@ -41,10 +41,14 @@ impl User {
         self.write_settled(now, effects);
     }
 
-    /// Called when the timer for received messages fires.
+    /// Called when the timer for received messages fires. Sent messages join its write, and so need no commit of their
+    /// own in an ordinary chat.
     pub(crate) fn settle_received(&mut self, now: Now, effects: &mut Effects) {
         self.write_settled_received(now, effects);
         self.record_delivered(effects);
+        if !effects.writes().is_empty() && self.delivery.settled_count() > 0 {
+            self.write_settled_sent(now, effects);
+        }
     }
 
     /// Removes the settled entries of messages to rooms, before the account may become a participant of a room. That

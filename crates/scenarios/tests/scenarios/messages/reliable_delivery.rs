@@ -42,6 +42,24 @@ fn assert_settled(scenario: &mut Scenario) {
     }
 }
 
+/// After a message and its answer, each account has a sent and a received entry to remove.
+#[test]
+fn sent_and_received_messages_are_settled_by_one_commit() {
+    let mut scenario = Scenario::online(&[A, B]);
+    for client in [A, B] {
+        scenario.enables_sm(client, true);
+    }
+    scenario.advance_time(60);
+    scenario.sends(B, &chat("alice@a.example", "1"));
+    scenario.sends(A, &chat("bob@b.example", "2"));
+    for client in [A, B] {
+        scenario.acks(client, 1);
+    }
+    let before = scenario.batches;
+    assert_settled(&mut scenario);
+    assert_eq!(scenario.batches - before, 2);
+}
+
 /// XEP-0160 3 to 5: stored messages go to the first client that takes messages, in order and after its presence. The
 /// same holds after a restart.
 #[test]
