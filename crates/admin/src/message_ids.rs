@@ -42,7 +42,7 @@ fn first_id_before(at: u64, milliseconds: u64) -> LogId {
 
 /// True if an entry is the message with this id. An error repeats the id, and the outbox may have a copy.
 fn is_message(row: &LogRow, id: &str) -> bool {
-    let Ok(entry) = LogEntry::parse(&row.value) else { return false };
+    let Ok(entry) = LogEntry::from_row(row) else { return false };
     let is_only_in_outbox = !entry.is_archived && matches!(entry.direction, EntryDirection::Out(_));
     entry.stanza.id() == Some(id) && !entry.stanza.is_error() && !is_only_in_outbox
 }

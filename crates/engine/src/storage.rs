@@ -3,6 +3,7 @@
 use crate::{EntityKey, Epoch, OfferRole};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use stentor_xmpp::Stanza;
 
 /// A position in an owner's log. Ids are unique and increasing. The owner assigns them before the write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -256,6 +257,15 @@ pub struct LogRow {
     pub id: LogId,
     /// The appended value.
     pub value: Bytes,
+    /// The stanza in the value, once the check of a query's results has parsed it. So nobody has to parse it again.
+    pub stanza: Option<Stanza>,
+}
+
+impl LogRow {
+    /// A row as the store returns it.
+    pub fn new(id: LogId, value: Bytes) -> Self {
+        Self { id, value, stanza: None }
+    }
 }
 
 /// The result of a [`StoreQuery`].

@@ -141,7 +141,7 @@ fn record(document: &RawDocumentBuf) -> Result<StoredRecord, StoreError> {
 }
 
 fn entry(document: &RawDocumentBuf) -> Result<LogRow, StoreError> {
-    Ok(LogRow { id: id_of(document)?, value: value_of(document)? })
+    Ok(LogRow::new(id_of(document)?, value_of(document)?))
 }
 
 impl StoreReader for MongoReader {

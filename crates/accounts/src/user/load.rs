@@ -190,7 +190,7 @@ impl User {
 
     fn load_log(&mut self, rows: &[LogRow]) {
         for row in rows {
-            let Ok(entry) = LogEntry::parse(&row.value) else { continue };
+            let Ok(entry) = LogEntry::from_row(row) else { continue };
             let dedup_key = entry.original_key.or_else(|| {
                 if matches!(entry.direction, EntryDirection::In(_)) {
                     None

@@ -22,7 +22,7 @@ pub struct ArchivedMessage {
 impl ArchivedMessage {
     /// The message of a log entry. `None` if the entry is not in the archive.
     pub fn from_row(row: &LogRow) -> Option<Self> {
-        let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+        let entry = LogEntry::from_row(row).ok().filter(|entry| entry.is_archived)?;
         let mut stanza = entry.stanza;
         let author = if let EntryDirection::Groupchat(by) = entry.direction { Some(by) } else { None };
         protocol::strip(&mut stanza).ok()?;
@@ -47,7 +47,7 @@ impl ArchivedChat {
 
     /// True if an entry of the log belongs to the chat.
     pub fn contains(&self, row: &LogRow, hosts: &Hosts) -> bool {
-        LogEntry::parse(&row.value).is_ok_and(|entry| entry.is_in_chat(&self.0, hosts))
+        LogEntry::from_row(row).is_ok_and(|entry| entry.is_in_chat(&self.0, hosts))
     }
 }
 

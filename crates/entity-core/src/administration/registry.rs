@@ -278,8 +278,7 @@ mod tests {
 
         let value = stored::encode(&AuditEntryCount { v: 1, entries: AUDIT_ENTRIES_MAX - 1 }).into();
         let count = QueryResult::Record(Some(StoredRecord { key: "a.example".into(), version: 1, value }));
-        let oldest =
-            QueryResult::Log([3, 5, 8].map(|id| LogRow { id: LogId(id), value: "{}".into() }).to_vec());
+        let oldest = QueryResult::Log([3, 5, 8].map(|id| LogRow::new(LogId(id), "{}".into())).to_vec());
         let mut effects = Effects::new();
         let mut expected = Effects::new();
         registry.handle(Now::default(), EntityEvent::Rows(*token, vec![count, oldest]), &mut effects);

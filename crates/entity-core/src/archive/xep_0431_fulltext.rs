@@ -132,7 +132,7 @@ mod tests {
         ];
         for (filter, content, expected) in cases {
             let message = Stanza::parse(&format!("<message>{content}</message>")).unwrap();
-            let row = LogRow { id: Default::default(), value: content.into() };
+            let row = LogRow::new(Default::default(), content.into());
             let search = FullTextFilter::parse(filter).unwrap();
             assert_eq!(search.may_match(&row) && search.matches(&message), expected, "{filter} in {content}");
         }
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn batches_of_large_entries_end_at_the_budget() {
-        let row = LogRow { id: Default::default(), value: vec![0; 200_000].into() };
+        let row = LogRow::new(Default::default(), vec![0; 200_000].into());
         let mut search = FullTextFilter::parse("word").unwrap();
         while search.consume_budget(&vec![row.clone(); search.batch_size(251) as usize]) {}
         assert!((BYTES_MAX..BYTES_MAX + row.value.len()).contains(&search.bytes), "{}", search.bytes);

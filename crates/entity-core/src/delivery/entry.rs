@@ -20,7 +20,7 @@ use bytes::Bytes;
 use std::fmt::Display;
 use std::io::Write;
 use stentor_engine::limits::CONTACT_BYTES_MAX;
-use stentor_engine::{LogAppend, LogId, Now, StreamId};
+use stentor_engine::{LogAppend, LogId, LogRow, Now, StreamId};
 use stentor_upload::percent_encode;
 use stentor_xml::{raw_attribute, raw_attributes};
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
@@ -102,22 +102,32 @@ fn unescape(alias: &str) -> Option<Box<str>> {
     percent_encoding::percent_decode_str(alias).decode_utf8().ok().map(Into::into)
 }
 
+fn text(value: Option<&[u8]>) -> Option<&str> {
+    str::from_utf8(value?).ok()
+}
+
+/// The stanza between the tags of a stored entry.
+fn parse_stanza(entry: &[u8]) -> Option<Stanza> {
+    let (_, rest) = str::from_utf8(entry).ok()?.split_once('>')?;
+    Stanza::parse(rest.strip_suffix("</log:entry>")?).ok()
+}
+
 /// The attributes in the start tag of a stored entry.
 #[derive(Default)]
 struct EntryHeader<'a> {
-    v: Option<&'a str>,
-    at: Option<&'a str>,
-    way: Option<&'a str>,
-    archive: Option<&'a str>,
-    to: Option<&'a str>,
-    by: Option<&'a str>,
-    stream: Option<&'a str>,
-    count: Option<&'a str>,
-    answers: Option<&'a str>,
-    same: Option<&'a str>,
-    alias: Option<&'a str>,
-    watch: Option<&'a str>,
-    read: Option<&'a str>,
+    v: Option<&'a [u8]>,
+    at: Option<&'a [u8]>,
+    way: Option<&'a [u8]>,
+    archive: Option<&'a [u8]>,
+    to: Option<&'a [u8]>,
+    by: Option<&'a [u8]>,
+    stream: Option<&'a [u8]>,
+    count: Option<&'a [u8]>,
+    answers: Option<&'a [u8]>,
+    same: Option<&'a [u8]>,
+    alias: Option<&'a [u8]>,
+    watch: Option<&'a [u8]>,
+    read: Option<&'a [u8]>,
 }
 
 impl<'a> EntryHeader<'a> {
@@ -140,7 +150,7 @@ impl<'a> EntryHeader<'a> {
                 b"read" => &mut head.read,
                 _ => continue,
             };
-            *field = str::from_utf8(value).ok();
+            *field = Some(value);
         }
         head
     }
@@ -260,43 +270,45 @@ impl LogEntry {
         unescape(raw_attribute(bytes, "alias")?)
     }
 
-    /// Parses the format that `to_bytes` writes.
+    /// Reads a row of the log.
     ///
     /// # Errors
-    /// The bytes are no entry, or have an unknown version.
-    pub fn parse(bytes: &[u8]) -> Result<Self, EntryParseError> {
-        let text = str::from_utf8(bytes).map_err(|_| EntryParseError)?;
-        let (_, rest) = text.split_once('>').ok_or(EntryParseError)?;
-        let inner = rest.strip_suffix("</log:entry>").ok_or(EntryParseError)?;
+    /// The row is no entry, or has an unknown version.
+    pub fn from_row(row: &LogRow) -> Result<Self, EntryParseError> {
+        Self::parse(&row.value, row.stanza.clone())
+    }
+
+    /// Parses the format that `to_bytes` writes. `stanza` is the one in it, if that was parsed before.
+    pub(crate) fn parse(bytes: &[u8], stanza: Option<Stanza>) -> Result<Self, EntryParseError> {
         let entry_header = EntryHeader::parse(bytes);
-        if entry_header.v != Some("1") {
+        if entry_header.v != Some(b"1") {
             return Err(EntryParseError);
         }
-        let at = entry_header.at.and_then(|at| at.parse().ok()).ok_or(EntryParseError)?;
-        let stream = entry_header.stream.and_then(StreamId::parse);
-        let stream_position = stream.zip(entry_header.count.and_then(|count| count.parse().ok()));
+        let at = text(entry_header.at).and_then(|at| at.parse().ok()).ok_or(EntryParseError)?;
+        let stream = text(entry_header.stream).and_then(StreamId::parse);
+        let stream_position = stream.zip(text(entry_header.count).and_then(|count| count.parse().ok()));
         let targets = match entry_header.to {
-            Some("any") => Ok(TargetResources::Any),
-            Some("named") => Ok(TargetResources::Addressed),
-            Some("device") => Ok(TargetResources::Device),
+            Some(b"any") => Ok(TargetResources::Any),
+            Some(b"named") => Ok(TargetResources::Addressed),
+            Some(b"device") => Ok(TargetResources::Device),
             _ => Err(EntryParseError),
         };
         let direction = match entry_header.way {
-            Some("out") => EntryDirection::Out(stream_position),
-            Some("in") => EntryDirection::In(targets?),
-            Some("own") => EntryDirection::ToSelf(targets?, stream_position),
-            Some("said") => EntryDirection::Groupchat(
-                entry_header.by.and_then(|by| BareJid::parse(by).ok()).ok_or(EntryParseError)?,
+            Some(b"out") => EntryDirection::Out(stream_position),
+            Some(b"in") => EntryDirection::In(targets?),
+            Some(b"own") => EntryDirection::ToSelf(targets?, stream_position),
+            Some(b"said") => EntryDirection::Groupchat(
+                text(entry_header.by).and_then(|by| BareJid::parse(by).ok()).ok_or(EntryParseError)?,
             ),
             _ => return Err(EntryParseError),
         };
-        let original_key = entry_header.answers.and_then(DedupKey::parse);
-        let is_archived = entry_header.archive == Some("1");
-        let duplicate_of = entry_header.same.and_then(|id| id.parse().ok()).map(LogId);
-        let alias = entry_header.alias.and_then(unescape);
-        let is_watched = entry_header.watch == Some("1");
-        let is_read = entry_header.read == Some("1");
-        let stanza = Stanza::parse(inner).map_err(|_| EntryParseError)?;
+        let original_key = text(entry_header.answers).and_then(DedupKey::parse);
+        let is_archived = entry_header.archive == Some(b"1");
+        let duplicate_of = text(entry_header.same).and_then(|id| id.parse().ok()).map(LogId);
+        let alias = text(entry_header.alias).and_then(unescape);
+        let is_watched = entry_header.watch == Some(b"1");
+        let is_read = entry_header.read == Some(b"1");
+        let stanza = stanza.or_else(|| parse_stanza(bytes)).ok_or(EntryParseError)?;
         Ok(Self {
             at,
             direction,

@@ -35,7 +35,7 @@ impl RoomMessage {
     /// The message in an entry of a room's log, and its author. `None` for other entries.
     pub fn from_row(row: &LogRow, room: &BareJid, cipher: &ArchiveIdCipher) -> Option<(Self, BareJid)> {
         let Ok(LogEntry { at, direction: EntryDirection::Groupchat(by), stanza, alias, .. }) =
-            LogEntry::parse(&row.value)
+            LogEntry::from_row(row)
         else {
             return None;
         };

@@ -12,7 +12,7 @@
 use crate::delivery::entry::LogEntry;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, DecodeError, Effects, QueryResult, StoredRecord, UnreadableValue};
+use stentor_engine::{Collection, DecodeError, Effects, LogRow, QueryResult, StoredRecord, UnreadableValue};
 use stentor_xml::Element;
 
 /// The version of all stored values: `"v"` in a JSON object, and `v` of a log entry.
@@ -52,7 +52,7 @@ pub(crate) fn decode_checked<T: DeserializeOwned>(value: &[u8]) -> Result<T, Dec
 pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
     for result in results {
         let mut unreadable_values = Vec::new();
-        match &*result {
+        match &mut *result {
             QueryResult::Record(record) => {
                 unreadable_values.extend(record.iter().filter_map(|record| validate_record(record, effects)))
             }
@@ -60,8 +60,8 @@ pub(crate) fn validate(results: &mut [QueryResult], effects: &mut Effects) {
                 unreadable_values.extend(records.iter().filter_map(|record| validate_record(record, effects)))
             }
             QueryResult::Log(query_result) => {
-                unreadable_values.extend(query_result.iter().filter_map(|row| {
-                    let error = entry_error(&row.value)?;
+                unreadable_values.extend(query_result.iter_mut().filter_map(|row| {
+                    let error = entry_error(row)?;
                     Some(UnreadableValue { location: format!("log entry {}", row.id.0), error })
                 }))
             }
@@ -108,12 +108,13 @@ fn record_error(value: &[u8]) -> Option<DecodeError> {
     (!is_intact).then_some(DecodeError::Corrupt)
 }
 
-/// An entry is an XML element. Only the audit log has JSON.
-fn entry_error(value: &[u8]) -> Option<DecodeError> {
+/// An entry is an XML element. Only the audit log has JSON. The row keeps the stanza that the check has parsed.
+fn entry_error(LogRow { value, stanza, .. }: &mut LogRow) -> Option<DecodeError> {
     if value.starts_with(b"{") {
         return record_error(value);
     }
-    if LogEntry::parse(value).is_ok() {
+    if let Ok(entry) = LogEntry::parse(value, None) {
+        *stanza = Some(entry.stanza);
         return None;
     }
     Some(if LogEntry::version(value).is_some_and(|version| version > VERSION) {
@@ -153,7 +154,9 @@ mod tests {
             ("", Some(Corrupt)),
         ];
         for (value, expected) in entries {
-            assert_eq!(entry_error(value.as_bytes()), expected, "{value}");
+            let mut row = LogRow::new(Default::default(), value.into());
+            assert_eq!(entry_error(&mut row), expected, "{value}");
+            assert_eq!(row.stanza.is_some(), value.contains("<message/>"), "{value}");
         }
     }
 }

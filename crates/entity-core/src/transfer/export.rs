@@ -103,7 +103,7 @@ pub fn export_page(
         ) => {
             let log = LogExporter::new(key, ids.as_ref(), open.as_ref(), other.as_ref());
             for row in query_result.iter().take_while(|row| fits(row.value.len())) {
-                match LogEntry::parse(&row.value) {
+                match LogEntry::from_row(row) {
                     Ok(entry) => {
                         page.pieces.extend(log.message(row.id, entry).map(|message| (row.id.0, message)))
                     }

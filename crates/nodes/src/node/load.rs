@@ -90,8 +90,7 @@ impl ServiceNode {
         self.subscribers.recover(&subscribers, &self.hosts);
         self.delivery.recover_history(&seen);
         for row in log {
-            let Ok(LogEntry { at, direction: EntryDirection::Out(_), stanza, .. }) =
-                LogEntry::parse(&row.value)
+            let Ok(LogEntry { at, direction: EntryDirection::Out(_), stanza, .. }) = LogEntry::from_row(&row)
             else {
                 continue;
             };

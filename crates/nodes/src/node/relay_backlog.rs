@@ -51,7 +51,7 @@ impl RelayBacklog {
     /// Restores the backlog from the log, and from the records of [`BACKLOG`].
     pub(super) fn recover(&mut self, now: Now, log: &[LogRow], records: &[StoredRecord]) {
         for row in log {
-            if let Ok(entry) = LogEntry::parse(&row.value) {
+            if let Ok(entry) = LogEntry::from_row(row) {
                 self.insert(row.id, entry.stanza);
             }
         }

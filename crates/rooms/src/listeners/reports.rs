@@ -22,16 +22,15 @@ impl RoomListener for ReportAuthorResolver {
             let rows = query_result
                 .iter()
                 .filter_map(|result| if let QueryResult::Log(rows) = result { rows.first() } else { None });
-            let by_message = rows.filter_map(|row| LogEntry::parse(&row.value).ok()).find_map(|entry| {
-                match entry.direction {
+            let by_message =
+                rows.filter_map(|row| LogEntry::from_row(row).ok()).find_map(|entry| match entry.direction {
                     EntryDirection::Groupchat(author)
                         if entry.stanza.from().map(Jid::as_str) == Some(&report.reported) =>
                     {
                         Some(author)
                     }
                     _ => None,
-                }
-            });
+                });
             let nickname = if report.messages.is_empty() { report.reported.split_once('/') } else { None };
             let author = by_message.or_else(|| Some(room.participant_by_nick(nickname?.1)?.user));
             let host = BareJid::parse(&report.reporter).map(|reporter| reporter.to_domain());

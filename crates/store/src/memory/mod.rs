@@ -331,5 +331,5 @@ fn record(key: &str, (version, value): &(u64, Bytes)) -> StoredRecord {
 }
 
 fn log_row((id, entry): (&LogId, &MemoryLogEntry)) -> LogRow {
-    LogRow { id: *id, value: entry.value.clone() }
+    LogRow::new(*id, entry.value.clone())
 }

@@ -133,7 +133,7 @@ fn log_of(
         };
         // The entry may have been lost with a damaged block.
         if let Some(row) = view.get(&keys.row(RowLocation::Log(id)))? {
-            found.push(LogRow { id, value: Bytes::copy_from_slice(layout::read_entry(&row)?.1) });
+            found.push(LogRow::new(id, Bytes::copy_from_slice(layout::read_entry(&row)?.1)));
         }
         Ok(if found.len() < limit as usize { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })?;
@@ -202,7 +202,7 @@ fn log(
             return Err(StoreError::Corrupt("expected a log entry, but found another kind of row"));
         };
         let (_, value) = layout::read_entry(row)?;
-        found.push(LogRow { id, value: Bytes::copy_from_slice(value) });
+        found.push(LogRow::new(id, Bytes::copy_from_slice(value)));
         Ok(())
     })?;
     Ok(found)

@@ -382,7 +382,7 @@ fn record(row: &Row) -> Result<StoredRecord, Error> {
 }
 
 fn entry(row: &Row) -> Result<LogRow, Error> {
-    Ok(LogRow { id: LogId(number(row)?), value: value(row)? })
+    Ok(LogRow::new(LogId(number(row)?), value(row)?))
 }
 
 fn number(row: &Row) -> Result<u64, Error> {

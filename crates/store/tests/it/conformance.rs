@@ -364,7 +364,7 @@ fn any_bytes(engine_fixture: &mut EngineFixture) {
     };
     engine_fixture.write(&romeo, vec![StoreWrite::Append(append), put]);
     engine_fixture.reopen();
-    let log = QueryResult::Log(vec![LogRow { id: LogId(1), value: all.clone() }]);
+    let log = QueryResult::Log(vec![LogRow::new(LogId(1), all.clone())]);
     engine_fixture.check("log", &romeo, after(0, 1), log);
     match engine_fixture.query(&romeo, record(ROSTER, "k")) {
         QueryResult::Record(Some(record)) => assert_eq!(record.value, all),

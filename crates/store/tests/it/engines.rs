@@ -199,10 +199,7 @@ pub(crate) fn row(key: &str, version: u64, value: &str) -> StoredRecord {
 }
 
 pub(crate) fn is_log(entries: &[(u64, &str)]) -> QueryResult {
-    let row = |(id, value): &(u64, &str)| LogRow {
-        id: LogId(*id),
-        value: Bytes::copy_from_slice(value.as_bytes()),
-    };
+    let row = |(id, value): &(u64, &str)| LogRow::new(LogId(*id), Bytes::copy_from_slice(value.as_bytes()));
     QueryResult::Log(entries.iter().map(row).collect())
 }
 

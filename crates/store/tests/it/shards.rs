@@ -232,8 +232,7 @@ fn oversized_value_rejects_only_its_owner() {
     ]);
     assert!(matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == juliet), "{refused:?}");
     // Together they are more than one response can carry.
-    let expected =
-        (1..).zip(sizes).map(|(id, bytes)| LogRow { id: LogId(id), value: value(bytes) }).collect();
+    let expected = (1..).zip(sizes).map(|(id, bytes)| LogRow::new(LogId(id), value(bytes))).collect();
     assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [QueryResult::Log(expected)]);
     let mut text = Vec::new();
     stentor_store::export(&*lane.backend.reader(), None, &mut text).unwrap();

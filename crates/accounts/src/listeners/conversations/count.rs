@@ -99,7 +99,7 @@ impl UnreadCounter {
     /// Processes the next older entry. Returns true if the count needs no further one.
     pub(super) fn process_row(&mut self, view: &ConversationView<'_>, row: &LogRow) -> bool {
         self.entries += 1;
-        match LogEntry::parse(&row.value) {
+        match LogEntry::from_row(row) {
             Ok(entry) if matches!(entry.direction, EntryDirection::Groupchat(_)) => {
                 self.count_entry(view, row.id, &entry)
             }

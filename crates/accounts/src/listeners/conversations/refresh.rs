@@ -110,7 +110,7 @@ fn scan_log(after: LogId, mut changed: ChangedChats) -> HandlerResult {
         vec![StoreQuery::LogAfter { after, limit: BATCH_SIZE }],
         move |view: &mut ConversationView<'_>, _, mut rows| {
             let rows = log_rows(rows.pop());
-            let entries = rows.iter().filter_map(|row| LogEntry::parse(&row.value).ok());
+            let entries = rows.iter().filter_map(|row| LogEntry::from_row(row).ok());
             let chats = entries.filter(|entry| entry.is_archived).filter_map(|entry| view.chat_of(&entry));
             changed.extend(chats.map(|chat| (chat, 0)));
             let cursor = rows.last().map_or(after, |row| row.id);

@@ -154,7 +154,7 @@ impl ConversationView<'_> {
         if row.id.0 != chat.shown {
             return None;
         }
-        let entry = LogEntry::parse(&row.value).ok()?;
+        let entry = LogEntry::from_row(row).ok()?;
         if room_for_chat(&chat.with).is_none() {
             return Some(entry).filter(|entry| entry.is_archived);
         }

@@ -72,7 +72,7 @@ fn handle_trace(account: &mut AccountTraceView<'_>, command: TraceCommand) -> Ha
             };
             let is_truncated = archived.len() >= command.events_max() as usize;
             let logged = archived.iter().chain(open).filter_map(|row| {
-                let LogEntry { at, direction, stanza, .. } = LogEntry::parse(&row.value).ok()?;
+                let LogEntry { at, direction, stanza, .. } = LogEntry::from_row(row).ok()?;
                 account.trace_event(&peer, row.id, (at, &direction, &stanza))
             });
             // The watch has more details than the log. It comes first, because only an entry's first event counts.

@@ -116,7 +116,7 @@ impl User {
             self.inbox.undelivered().filter(|id| waiting.binary_search(id).is_ok()).collect();
         let returned = rows.iter().filter(|row| open.binary_search(&row.id).is_ok());
         let errors =
-            returned.filter_map(|row| self.error_for(&LogEntry::parse(&row.value).ok()?.stanza)).collect();
+            returned.filter_map(|row| self.error_for(&LogEntry::from_row(row).ok()?.stanza)).collect();
         self.delivery.post_all(now, errors, effects);
         for id in open {
             self.inbox.mark_delivered(id);

@@ -41,7 +41,7 @@ impl User {
     ) -> PurgeResult {
         let is_sender = |from: &Jid| from.bare() == sender.as_str();
         let is_spam = |row: &&LogRow| {
-            LogEntry::parse(&row.value).is_ok_and(|LogEntry { at, direction, stanza, .. }| {
+            LogEntry::from_row(row).is_ok_and(|LogEntry { at, direction, stanza, .. }| {
                 let is_message = matches!(direction, EntryDirection::In(_)) && !stanza.is_error();
                 is_message && at >= command.since && stanza.from().is_some_and(is_sender)
             })

@@ -137,7 +137,7 @@ impl User {
         }
         for row in overdue {
             self.inbox.end_watch(row.id);
-            let Ok(mut entry) = LogEntry::parse(&row.value) else { continue };
+            let Ok(mut entry) = LogEntry::from_row(row) else { continue };
             entry.is_watched = false;
             effects.write(StoreWrite::Amend { id: row.id, value: Some(entry.to_bytes()) });
             if self.is_missed(&entry.stanza, now.unix) {

@@ -127,7 +127,7 @@ impl User {
 
     /// Copies an entry that was read from the log, if the resource needs it.
     pub(super) fn send_row_carbon(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
-        let Ok(entry) = LogEntry::parse(&row.value) else { return };
+        let Ok(entry) = LogEntry::from_row(row) else { return };
         let direction = StanzaDirection::from_entry(&entry.direction);
         let stanza = &entry.stanza;
         let Some(resource) = self.resources.get(index) else { return };

@@ -130,7 +130,7 @@ struct Deletion {
 impl Deletion {
     /// The entry in a row, if it belongs to the chat.
     fn parse_entry(&self, row: &LogRow, hosts: &Hosts) -> Option<LogEntry> {
-        let entry = LogEntry::parse(&row.value).ok()?;
+        let entry = LogEntry::from_row(row).ok()?;
         entry.is_in_chat(&self.with, hosts).then_some(entry)
     }
 
@@ -305,7 +305,7 @@ fn delete_message(id: LogId) -> HandlerResult {
         vec![StoreQuery::LogAfter { after: LogId(id.0.saturating_sub(1)), limit: 1 }],
         Box::new(move |user, request, results, _| {
             let [QueryResult::Log(rows)] = &results[..] else { return Err(unknown_id()) };
-            let entry = rows.iter().find(|row| row.id == id).and_then(|row| LogEntry::parse(&row.value).ok());
+            let entry = rows.iter().find(|row| row.id == id).and_then(|row| LogEntry::from_row(row).ok());
             let Some((entry, peer)) = entry.as_ref().and_then(|entry| Some((entry, entry.peer()?))) else {
                 return respond(request, 0);
             };

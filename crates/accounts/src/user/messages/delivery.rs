@@ -458,7 +458,7 @@ impl User {
     }
 
     fn deliver_row(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
-        let Ok(entry) = LogEntry::parse(&row.value) else { return self.inbox.forget(row.id) };
+        let Ok(entry) = LogEntry::from_row(row) else { return self.inbox.forget(row.id) };
         if self.is_from_blocked(&entry.stanza) {
             // XEP-0191 3.3: the sender was blocked after the message had arrived. The archive still has it.
             if let Some(resource) = self.resources.get_mut(index) {

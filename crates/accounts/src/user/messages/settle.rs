@@ -31,9 +31,7 @@ impl User {
             let is_waiting = self.inbox.waiting.get(&row.id).is_some_and(|entry| {
                 entry.is_archived && entry.holders == 0 && !entry.is_error && !entry.is_device_only
             });
-            if is_waiting
-                && LogEntry::parse(&row.value).is_ok_and(|entry| entry.is_in_chat(with, &self.hosts))
-            {
+            if is_waiting && LogEntry::from_row(row).is_ok_and(|entry| entry.is_in_chat(with, &self.hosts)) {
                 self.mark_delivered(row.id);
             }
         }

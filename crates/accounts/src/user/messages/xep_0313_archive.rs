@@ -123,7 +123,7 @@ impl ArchiveSource for User {
     }
 
     fn message(&self, row: &LogRow, with: Option<&Jid>) -> Option<Stanza> {
-        let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+        let entry = LogEntry::from_row(row).ok().filter(|entry| entry.is_archived)?;
         if let Some(with) = with {
             let is_with =
                 |jid: &Jid| if with.is_bare() { jid.to_bare() == with.to_bare() } else { jid == with };

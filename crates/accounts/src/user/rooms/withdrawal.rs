@@ -17,7 +17,7 @@ impl User {
         let undelivered: BTreeSet<LogId> = self.inbox.undelivered().collect();
         for row in rows {
             if undelivered.contains(&row.id)
-                && LogEntry::parse(&row.value).is_ok_and(|entry| predicate(&entry.stanza))
+                && LogEntry::from_row(row).is_ok_and(|entry| predicate(&entry.stanza))
             {
                 self.inbox.forget(row.id);
                 effects.remove(row.id);

@@ -140,7 +140,7 @@ impl Room {
 
     /// Restores an entry that is not settled, according to the store.
     fn load_unsettled(&mut self, row: &LogRow) {
-        let Ok(LogEntry { at, direction, stanza, .. }) = LogEntry::parse(&row.value) else { return };
+        let Ok(LogEntry { at, direction, stanza, .. }) = LogEntry::from_row(row) else { return };
         match direction {
             EntryDirection::Groupchat(_) => self.unreported.push(row.id),
             EntryDirection::Out(_) => {

@@ -38,7 +38,7 @@ enum RoomAdminAction {
 impl Room {
     /// The entry of a row, if it is a message of this person.
     fn entry_by_author(&self, user: &BareJid, row: &LogRow) -> Option<(LogId, LogEntry)> {
-        let entry = LogEntry::parse(&row.value).ok()?;
+        let entry = LogEntry::from_row(row).ok()?;
         self.is_author(user, &entry).then_some((row.id, entry))
     }
 

@@ -54,7 +54,7 @@ impl Room {
             trim_entries(rows, clearing.before, |id| self.delivery.is_unsettled(id), effects);
             for row in rows.iter().filter(|row| row.id < clearing.before) {
                 let Ok(LogEntry { direction: EntryDirection::Groupchat(_), stanza, .. }) =
-                    LogEntry::parse(&row.value)
+                    LogEntry::from_row(row)
                 else {
                     continue;
                 };

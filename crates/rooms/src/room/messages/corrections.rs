@@ -38,7 +38,7 @@ pub(super) fn versions(message: &LogEntry, results: &[QueryResult]) -> Vec<(LogI
         } else {
             &[]
         };
-        let entries = query_result.iter().filter_map(|row| Some((row.id, LogEntry::parse(&row.value).ok()?)));
+        let entries = query_result.iter().filter_map(|row| Some((row.id, LogEntry::from_row(row).ok()?)));
         entries.filter(|(_, entry)| has_same_author(message, entry))
     };
     let ids = |entry: &LogEntry| [entry.stanza.id().map(String::from), replaced_id(&entry.stanza)];

@@ -210,7 +210,7 @@ impl Room {
             [QueryResult::Log(query_result), ..] => query_result.first().filter(|row| row.id == id),
             _ => None,
         };
-        let entry = row.and_then(|row| LogEntry::parse(&row.value).ok());
+        let entry = row.and_then(|row| LogEntry::from_row(row).ok());
         let message = entry.filter(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)));
         if message
             .as_ref()

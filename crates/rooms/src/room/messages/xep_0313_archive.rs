@@ -56,7 +56,7 @@ impl ArchiveSource for RoomArchiveView<'_> {
         if row.id <= self.hidden_until {
             return None;
         }
-        let entry = LogEntry::parse(&row.value).ok().filter(|entry| entry.is_archived)?;
+        let entry = LogEntry::from_row(row).ok().filter(|entry| entry.is_archived)?;
         let EntryDirection::Groupchat(user) = &entry.direction else { return None };
         let mut stanza = without_signals(&entry.stanza);
         let room = &self.room.jid;
@@ -81,7 +81,7 @@ impl ArchiveSource for RoomArchiveView<'_> {
 
     /// Occupants also get the ids of messages that ask not to be archived, and continue from the last id that they got.
     fn is_position(&self, row: &LogRow) -> bool {
-        LogEntry::parse(&row.value).is_ok_and(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)))
+        LogEntry::from_row(row).is_ok_and(|entry| matches!(entry.direction, EntryDirection::Groupchat(_)))
     }
 
     fn contact(&self, with: &Jid) -> Result<Option<Box<str>>, StanzaCondition> {
