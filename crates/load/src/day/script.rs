@@ -342,9 +342,11 @@ impl MeshScript {
 impl ClientGroup for MeshScript {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
         for user in 0..USERS {
+            // Otherwise each mesh would have a request in flight, and thousands of them would overload the server.
+            let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
             for device in [phone(user), laptop(user)] {
                 let account = self.mesh.device(device)?.account;
-                let link = run.log_in(account, Some(resource(device))).await?;
+                let link = run.log_in_now(account, Some(resource(device))).await?;
                 self.mesh.attach(device, link)?;
                 self.start_session(run, device, CatchUpStart::LastPage).await?;
             }
