@@ -1,19 +1,31 @@
-"""The servers for `stentor-load day`: with archives, rooms, avatars and push, and filled with the same history."""
+"""The servers of the published figures: with archives, rooms, avatars and push, and filled with the same history.
 
+docs/benchmarks.md lists the options with which the peers are tuned.
+"""
+
+import argparse
 import contextlib
+import dataclasses
 import itertools
 import random
+import resource
+import shutil
 import subprocess
 import sys
+import tempfile
+import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+import debian_root
+import usage
 from client import Client
 from clusters import Postgres, StentorClusterKept, StentorMember
 from durable import EJABBERD_SETTINGS, PROSODY_ROOMS
 from history import History, random_id
+from rows import faults
 from servers import (
     DOMAIN,
     ITERATIONS,
@@ -32,6 +44,16 @@ from ports import free_port
 PUSH_DOMAIN, PUSH_SECRET = f"push.{DOMAIN}", "the-secret-of-the-push-component"
 # The streams of sleeping phones are kept for as long as `stentor-load day` asks.
 RESUME_SECONDS = 3_600
+PATIENCE = ["--patience", 120, "--login-timeout", 120, "--settle", 0.5]
+QUIET_SECONDS_MAX = 20
+NO_HISTORY = History(0, 0)
+
+# The figures of one server, by name. CPU and latencies are in milliseconds, memory and disk in bytes.
+Costs = dict[str, float]
+
+# ejabberd.yml(5) recommends the number of online users, and twenty times that for rosters. A full cache is cleared.
+EJABBERD_CACHES = "cache_size: 100000\n"
+EJABBERD_ROSTER = "versioning: true\n    store_current_id: true\n    cache_size: 2000000"
 
 EJABBERD_LISTENER = f"""  -
     port: @WEB_PORT@
@@ -44,8 +66,11 @@ EJABBERD_LISTENER = f"""  -
 EJABBERD_MODULES = f"""  mod_caps: {{}}
   mod_mam:
     default: always
+    compress_xml: true
+    assume_mam_usage: true
   mod_muc:
     host: "rooms.{DOMAIN}"
+    preload_rooms: false
     default_room_options:
       mam: true
   mod_pubsub:
@@ -62,6 +87,8 @@ default_archive_policy = true
 archive_expires_after = "never"
 smacks_hibernation_time = {1}
 smacks_max_queue_size = 5000
+network_settings = {{ nagle = false; tcp_backlog = 1024 }}
+gc = {{ mode = "generational" }}
 component_ports = {{ @WEB_PORT@ }}
 """
 
@@ -89,12 +116,20 @@ def replace_in_file(file: Path, old: str, new: str) -> None:
 class DayServer:
     """What the servers of this file have in common. Its subclasses are also subclasses of `servers.Server`."""
 
+    name: str
     folder: Path
+    options: argparse.Namespace
     port: int
     tls_port: int
     web_port: int
     postgres: Any = None
-    history = History(0, 0)
+    history = NO_HISTORY
+
+    def version(self) -> str:
+        return subprocess.check_output([self.options.stentor, "--version"], text=True).split()[1]
+
+    def say(self, text: str) -> None:
+        print(f"{time.strftime('%H:%M:%S')} {self.name}: {text}", file=sys.stderr, flush=True)
 
     def push_options(self) -> list[str]:
         """None of these servers listens for the web, so the component has that port."""
@@ -110,14 +145,38 @@ class DayServer:
         database = [self.postgres.pid()] if pids and self.postgres else []
         return list(dict.fromkeys(pids + database))
 
+    def own_pids(self) -> list[int]:
+        """Those of the server alone."""
+        return self.pids()[:-1] if self.postgres else self.pids()
+
+    def wait_until_quiet(self) -> None:
+        usage.wait_until_quiet(self.pids(), QUIET_SECONDS_MAX)
+
+    def play(self, *arguments: object) -> dict[str, Any]:
+        """Runs `stentor-load day`."""
+        return self.completed(self.load("day", *arguments, *PATIENCE))  # type: ignore[attr-defined]
+
+    def completed(self, report: dict[str, Any]) -> dict[str, Any]:
+        """The report of a day. One that did not complete has no usable figures."""
+        if report["errors"]:
+            sys.exit(f"{self.name}: the day did not complete: {faults(report)}")
+        return report
+
     def disk_bytes(self) -> int:
         """The size of the database, without its write-ahead log."""
         return int(psql(self.postgres, "SELECT pg_database_size(current_database())"))
 
+    def compacted_bytes(self) -> int:
+        """The size of the store without dead rows and free space. The server must be at rest."""
+        psql(self.postgres, "VACUUM FULL")
+        return self.disk_bytes()
+
     def settle_database(self) -> None:
         """Does the maintenance that is due after filling, which would otherwise fall into the measurement."""
         if self.postgres:
-            psql(self.postgres, "VACUUM ANALYZE")
+            # Statistics of an empty table would make the planner scan all of it once it has rows.
+            filled = "SELECT string_agg(relid::regclass::text, ',') FROM pg_stat_user_tables"
+            psql(self.postgres, f"VACUUM ANALYZE {psql(self.postgres, f'{filled} WHERE pg_relation_size(relid) > 0')}")
             psql(self.postgres, "CHECKPOINT")
 
     def end(self) -> None:
@@ -125,10 +184,22 @@ class DayServer:
             self.postgres.stop()
 
 
-class ProsodyDay(DayServer, Prosody):
+class Peer(DayServer):
+    """A server that runs in the system of `debian_root`. Its name is that of its package."""
+
+    packages = [debian_root.TOOL]
+    starts_as_root = True
+
+    def command(self) -> list[str]:
+        return debian_root.command(self.folder, super().command())  # type: ignore[misc]
+
+    def version(self) -> str:
+        return debian_root.version(self.name.lower())
+
+
+class ProsodyDay(Peer, Prosody):
     """Its archives are in PostgreSQL. With files, it would read a user's whole archive for each query."""
 
-    packages = ["prosody", "prosody-modules", "lua-dbi-postgresql"]
     modules = '"mam"; "pep"; "cloud_notify";'
     components = f'{PROSODY_ROOMS}Component "{PUSH_DOMAIN}"\ncomponent_secret = "{PUSH_SECRET}"\n'
 
@@ -157,28 +228,33 @@ class ProsodyDay(DayServer, Prosody):
         return super().disk_bytes() + folder_bytes(self.folder)
 
 
-class EjabberdDay(DayServer, Ejabberd):
+class EjabberdDay(Peer, Ejabberd):
     """All its data is in PostgreSQL."""
 
-    packages = ["ejabberd", "erlang-p1-pgsql"]
     modules, listeners = EJABBERD_MODULES, EJABBERD_LISTENER
+
+    def command(self) -> list[str]:
+        # With Nagle's algorithm, some statements to PostgreSQL wait 40 ms.
+        return [*super().command(), "-kernel", "inet_default_connect_options", "[{nodelay,true}]"]
 
     def configure(self) -> None:
         self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
-        psql(self.postgres, r"\i /usr/share/ejabberd/sql/pg.sql")
-        self.settings = EJABBERD_SETTINGS.format(urlsplit(self.postgres.url))
+        psql(self.postgres, rf"\i '{debian_root.root()}/usr/share/ejabberd/sql/pg.sql'")
+        self.settings = EJABBERD_SETTINGS.format(urlsplit(self.postgres.url)) + EJABBERD_CACHES
         super().configure()
         file = self.folder / "ejabberd.yml"
         replace_in_file(file, "auth_method: internal", "auth_method: sql")
+        replace_in_file(file, "versioning: true", EJABBERD_ROSTER)
         replace_in_file(file, "mod_stream_mgmt: {}", f"mod_stream_mgmt:\n    max_resume_timeout: {RESUME_SECONDS}")
 
     def add_accounts(self, count: int) -> None:
         stored_key, *others = (in_base64(key) for key in (*stretched(), SALT.encode()))
-        users = ((f"load{number}", f"sha256:{stored_key}", *others, ITERATIONS) for number in range(count))
-        psql(self.postgres, "COPY users (username, password, serverkey, salt, iterationcount) FROM STDIN", users)
-        rosters = ((f"load{number}", jid, "", "B", "N", "", "N", "", "item")
+        # The type 3 is SCRAM-SHA-256.
+        users = ((f"load{number}", 3, stored_key, *others, ITERATIONS) for number in range(count))
+        psql(self.postgres, "COPY users (username, type, password, serverkey, salt, iterationcount) FROM STDIN", users)
+        rosters = ((f"load{number}", jid, "", "B", False, "N", "", "N", "", "item")
                    for number in range(count) for jid in contacts(number, count, DOMAIN))
-        columns = "username, jid, nick, subscription, ask, askmessage, server, subscribe, type"
+        columns = "username, jid, nick, subscription, approved, ask, askmessage, server, subscribe, type"
         psql(self.postgres, f"COPY rosterusers ({columns}) FROM STDIN", rosters)
         psql(self.postgres, "COPY archive (username, timestamp, peer, bare_peer, xml, txt, kind, nick) FROM STDIN",
              self.archive_rows())
@@ -234,6 +310,13 @@ class StentorDay(DayServer, Stentor):
     def disk_bytes(self) -> int:
         return super().disk_bytes() if self.postgres else folder_bytes(self.folder / "data")
 
+    def compacted_bytes(self) -> int:
+        if self.postgres:
+            return super().compacted_bytes()
+        with tempfile.TemporaryDirectory(dir=self.folder.parent) as place:
+            copy = shutil.copytree(next(self.folder.glob("data/**/keyspaces")).parent, Path(place, "copy"))
+            return int(subprocess.check_output([self.options.load, "compact", copy]))
+
 
 class StentorPostgresDay(StentorDay):
     name = "Stentor on PostgreSQL"
@@ -259,6 +342,33 @@ class StentorClusterDay(DayServer, StentorClusterKept):
 
     def push_options(self) -> list[str]:
         return list(self.members[0].push_options())
+
+
+@dataclasses.dataclass(frozen=True)
+class Site:
+    """Where servers are made, with which certificate and key, and with the programs that `options` names."""
+
+    folder: Path
+    certificate: tuple[Path, Path]
+    options: argparse.Namespace
+
+    @contextlib.contextmanager
+    def deployed(self, kind: Any, accounts: int, history: History = NO_HISTORY) -> Iterator[Any]:
+        """A server with its accounts, which does not run yet. Its files are removed at the end."""
+        files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+        with contextlib.ExitStack() as ending:
+            place = Path(tempfile.mkdtemp(prefix="", dir=self.folder))
+            place.chmod(0o755)
+            if not getattr(self.options, "keep", False):
+                ending.callback(shutil.rmtree, place)
+            server = kind(place / "server", *self.certificate, self.options)
+            ending.callback(server.end)
+            server.history = history
+            server.configure()
+            server.add_accounts(accounts)
+            server.settle_database()
+            yield server
 
 
 def folder_bytes(folder: Path) -> int:

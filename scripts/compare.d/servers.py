@@ -43,6 +43,8 @@ class Server:
     domain = DOMAIN
     # The path at which it speaks over WebSocket, on `web_port`, if it is configured to.
     websocket = ""
+    # Whether its command begins as root, and gives that up itself.
+    starts_as_root = False
 
     def __init__(self, folder, certificate, key, options):
         self.folder, self.options = folder, options
@@ -128,7 +130,7 @@ class Server:
         identity = {}
         if os.geteuid() == 0:
             user = pwd.getpwnam("nobody")
-            identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
+            identity = {} if self.starts_as_root else {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
             own(self.folder, user)
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "LANG": "C.UTF-8", **self.environment()}
         with open(self.folder / "output.log", "ab") as log:

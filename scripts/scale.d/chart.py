@@ -1,30 +1,17 @@
-"""Bar charts and line charts as SVG, with a panel for each figure."""
+"""Line charts as SVG."""
 
+import math
+from collections.abc import Callable
 from html import escape
 
-COLUMNS = 2
-PANEL_WIDTH, LABEL_WIDTH, BAR_WIDTH = 430, 160, 180
 LINE, MARGIN = 24, 20
 OURS, THEIRS, INK = "#1f6feb", "#8c959f", "#1f2328"
+GRID = 'stroke="#d0d7de"'
 PLOT_LEFT, PLOT_WIDTH, PLOT_HEIGHT, LEGEND_WIDTH = 70, 640, 170, 170
 COLOURS = [OURS, "#bc4c00", "#1a7f37", "#8250df", "#bf3989", "#9a6700", "#1b7c83", THEIRS]
 
 # The points of each line of a panel, by the line's name.
 Lines = dict[str, list[tuple[float, float]]]
-# A title, and for each bar its name, its value and the value as text.
-Panel = tuple[str, list[tuple[str, float, str]]]
-
-
-def svg(panels: list[Panel]) -> str:
-    """Each panel has its own linear scale, which begins at zero."""
-    panel_height = LINE * (2 + max(len(bars) for _, bars in panels))
-    width = COLUMNS * PANEL_WIDTH + MARGIN
-    height = -(-len(panels) // COLUMNS) * panel_height + MARGIN
-    parts = []
-    for number, panel in enumerate(panels):
-        row, column = divmod(number, COLUMNS)
-        parts += drawn(panel, MARGIN + column * PANEL_WIDTH, MARGIN + 12 + row * panel_height)
-    return document(width, height, parts)
 
 
 def document(width: int, height: int, parts: list[str]) -> str:
@@ -33,22 +20,6 @@ def document(width: int, height: int, parts: list[str]) -> str:
         f'font-family="sans-serif" font-size="13" fill="{INK}">',
         f'<rect width="{width}" height="{height}" fill="#fff"/>', *parts, "</svg>", "",
     ])
-
-
-def drawn(panel: Panel, left: int, top: int) -> list[str]:
-    title, bars = panel
-    parts = [f'<text x="{left}" y="{top}" font-weight="bold">{escape(title)}</text>']
-    most = max(value for _, value, _ in bars)
-    for number, (name, value, text) in enumerate(bars, 1):
-        x, y = left + LABEL_WIDTH, top + number * LINE
-        length = max(1, BAR_WIDTH * value / most) if most > 0 else 1
-        colour = OURS if name.startswith("Stentor") else THEIRS
-        parts += [
-            f'<text x="{left}" y="{y}">{escape(name)}</text>',
-            f'<rect x="{x}" y="{y - 13}" width="{length:.1f}" height="17" fill="{colour}"/>',
-            f'<text x="{x + length + 6:.1f}" y="{y}">{escape(text)}</text>',
-        ]
-    return parts
 
 
 def lines(panels: dict[str, Lines], x_unit: str) -> str:
@@ -71,16 +42,53 @@ def plotted(panel: Lines, top: int, x_max: float, x_unit: str) -> list[str]:
         x, y = PLOT_LEFT + share * PLOT_WIDTH, bottom - share * PLOT_HEIGHT
         unit = f" {escape(x_unit)}" if share == 1 else ""
         parts += [
-            f'<path d="M{PLOT_LEFT} {y}H{right}" stroke="#d0d7de"/>',
+            f'<path d="M{PLOT_LEFT} {y}H{right}" {GRID}/>',
             f'<text x="{PLOT_LEFT - 6}" y="{y + 4}" text-anchor="end">{share * y_max:,.{int(y_max < 20)}f}</text>',
             f'<text x="{x}" y="{bottom + 18}" text-anchor="middle">{share * x_max:.3g}{unit}</text>',
         ]
+    x_scale, y_scale = PLOT_WIDTH / x_max, PLOT_HEIGHT / y_max
+    return parts + polylines(panel, top, lambda x, y: (PLOT_LEFT + x * x_scale, bottom - y * y_scale))
+
+
+def polylines(panel: Lines, top: int, position: Callable[[float, float], tuple[float, float]]) -> list[str]:
+    """The lines, and their names on the right."""
+    parts, legend = [], PLOT_LEFT + PLOT_WIDTH + 12
     for number, (name, points) in enumerate(panel.items()):
         colour = COLOURS[number % len(COLOURS)]
-        path = " ".join(f"{PLOT_LEFT + x / x_max * PLOT_WIDTH:.1f},{bottom - y / y_max * PLOT_HEIGHT:.1f}"
-                        for x, y in points)
+        path = " ".join("{:.1f},{:.1f}".format(*position(x, y)) for x, y in points)
         parts += [
             f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="1.5"/>',
-            f'<text x="{right + 12}" y="{top + 10 + number * 16}" fill="{colour}">{escape(name)}</text>',
+            f'<text x="{legend}" y="{top + 10 + number * 16}" fill="{colour}">{escape(name)}</text>',
         ]
     return parts
+
+
+def decades(values: list[float]) -> range:
+    """The powers of ten that enclose the values."""
+    return range(math.floor(math.log10(min(values))), math.floor(math.log10(max(values))) + 2)
+
+
+def logarithmic(title: str, panel: Lines, y_limit: float) -> str:
+    """One chart with logarithmic axes, and a dashed line at `y_limit`."""
+    top, height = MARGIN + LINE, 2 * PLOT_HEIGHT
+    points = [point for line in panel.values() for point in line]
+    xs, ys = decades([x for x, _ in points]), decades([y_limit, *(y for _, y in points)])
+
+    def position(x: float, y: float) -> tuple[float, float]:
+        return (PLOT_LEFT + (math.log10(x) - xs[0]) / (len(xs) - 1) * PLOT_WIDTH,
+                top + height - (math.log10(y) - ys[0]) / (len(ys) - 1) * height)
+
+    def level(value: float, stroke: str) -> list[str]:
+        y = position(1, value)[1]
+        return [f'<path d="M{PLOT_LEFT} {y:.1f}h{PLOT_WIDTH}" {stroke}/>',
+                f'<text x="{PLOT_LEFT - 6}" y="{y + 4:.1f}" text-anchor="end">{value:,g}</text>']
+
+    parts = [f'<text x="{PLOT_LEFT}" y="{top - 14}" font-weight="bold">{escape(title)}</text>']
+    for power in ys:
+        parts += level(10.0 ** power, GRID)
+    for power in xs:
+        x = position(10.0 ** power, 1)[0]
+        parts += [f'<path d="M{x:.1f} {top}v{height}" {GRID}/>',
+                  f'<text x="{x:.1f}" y="{top + height + 18}" text-anchor="middle">{10.0 ** power:,g}</text>']
+    parts += level(y_limit, f'stroke="{INK}" stroke-dasharray="4 4"') + polylines(panel, top, position)
+    return document(PLOT_LEFT + PLOT_WIDTH + LEGEND_WIDTH, top + height + 2 * MARGIN, parts)

@@ -77,6 +77,11 @@ def previous_archived(bench: Bench, sizes: Sizes, program: str | None) -> Iterat
         yield dataclasses.replace(figure, must=ARCHIVED_SLOWER_MAX, aim=ARCHIVED_AIM)
 
 
+def previous_page(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
+    row = Row("CPU per page of 50", "us", cpu, "archive", "--clients", 2, "--seconds", sizes.seconds / 2)
+    yield from beside(bench, sizes, program, StentorArchive, [row])
+
+
 def previous_cluster(bench: Bench, sizes: Sizes, program: str | None) -> Iterator[Figure]:
     yield from beside(bench, sizes, program, StentorCluster, COMPARE["rows"](lengths(sizes)))
     yield from beside(bench, sizes, program, StentorClusterKept, COMPARE["archived_rows"](lengths(sizes)))

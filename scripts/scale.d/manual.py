@@ -5,46 +5,23 @@ import textwrap
 from pathlib import Path
 from typing import Any
 
+import capacity
 import chart
-import day
-import figures
+import operations
+import published
 import sizing
+
+# isort: split
+import day
 import threads
 from rows import faults
 
-TITLES = {
-    "ordinary": "CPU per chat message, 200 per second",
-    "few": "CPU per chat message, full load, 4 in flight",
-    "flat": "CPU per chat message, full load, 32 in flight",
-    "login": "CPU per login",
-    "presence": "CPU per presence delivered",
-    "memory": "memory per idle client",
-    "web": "CPU per chat message over WebSocket, full load",
-    "rooms": "CPU per delivery in rooms of 20",
-    "nodes": "CPU per notification of nodes with 20 subscribers",
-    "faults": "lost, duplicated, out of order or refused",
-}
-HEADLINES = ["ordinary", "few", "login", "memory"]
-# The rows of scripts/scale that have a table of their own.
-LATENCY_ROWS = ["stalls", "node"]
-# The README shows so many rows of the day, for these servers.
-DAY_HEADLINES, DAY_SERVERS = 3, ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
+# The README shows these rows of the day, and these servers.
+HEADLINES = [day.CPU, day.DISK, day.MEMORY_BASE, day.MEMORY]
+HEADLINE_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
 
-# The figures of each server, by its name.
-Columns = dict[str, dict[str, float]]
-
-
-def show(name: str, value: float) -> str:
-    if name == "faults":
-        return f"{value:,.0f}"
-    return f"{value / 1e3:,.0f} kB" if name == "memory" else f"{value:,.{1 if value < 10 else 0}f} µs"
-
-
-def cell(name: str, costs: dict[str, float]) -> str:
-    """A figure, with the median and the 99th percentile of its delay."""
-    delays = [costs[key] for key in (f"{name}_p50", f"{name}_p99") if key in costs]
-    shown = "/".join(f"{delay:,.{1 if delay < 10 else 0}f}" for delay in delays)
-    return show(name, costs[name]) + (f" ({shown} ms)" if delays else "")
+# The texts for each page, by the names of their marks.
+Blocks = dict[str, dict[str, str]]
 
 
 def table(lines: list[list[str]]) -> str:
@@ -52,63 +29,102 @@ def table(lines: list[list[str]]) -> str:
     return "".join([head, "|---|" + "---:|" * (len(lines[0]) - 1) + "\n", *rest])
 
 
-def comparison(columns: Columns) -> str:
-    names = [name for name in TITLES if all(name in costs for costs in columns.values())]
-    lines = [[TITLES[name], *(cell(name, costs) for costs in columns.values())] for name in names]
-    return table([["", *columns], *lines])
+def paragraph(text: str) -> str:
+    return textwrap.fill(text, 120, break_long_words=False, break_on_hyphens=False) + "\n"
 
 
-def origin(results: dict[str, Any]) -> str:
-    machine = results["machine"]
-    others = ", ".join(f"{name} {version}" for name, version in results["versions"].items())
-    text = (f"Measured on {machine['date']} with Stentor {results['build']['version']}, {others}. The machine had "
-            f"{machine['cores']} cores ({machine['processor']}), {machine['memory'] / 2**30:.0f} GB of memory, and "
-            f"{machine['system']}.")
-    return textwrap.fill(text, 120) + "\n"
+def microseconds(value: float) -> str:
+    return f"{value:,.{1 if value < 10 else 0}f} µs"
 
 
-def blocks(results: dict[str, Any], scale: dict[str, Any] | None) -> dict[str, dict[str, str]]:
-    """The texts for each page, by the names of their marks."""
-    return {
-        "docs/benchmarks.md": {
-            "machine": origin(results),
-            "default settings": comparison(results["archiving"]),
-            "in memory": comparison(results["in_memory"]),
-            **({"large deployments": large(scale["rows"])} if scale else {}),
-        },
-    }
+def operations_table(columns: dict[str, dict[str, float]]) -> str:
+    lines = [[title, *(microseconds(costs[name]) for costs in columns.values())]
+             for name, title in operations.TITLES.items()]
+    wrong = ["lost, duplicated, out of order or refused", *(f"{costs['faults']:,}" for costs in columns.values())]
+    return table([["CPU, with the database", *columns], *lines, wrong])
 
 
-def day_blocks(results: dict[str, Any]) -> dict[str, dict[str, str]]:
-    """The same for the results of `scripts/compare --tables day`."""
+def capacity_table(columns: dict[str, Any]) -> str:
+    """The last point of each column is the run that has proved its capacity."""
+    proofs = [column["points"][-1] for column in columns.values()]
+    return table([
+        ["", *columns],
+        ["capacity, in messages per second", *(f"{proof['rate']:,}" for proof in proofs)],
+        ["latency at that rate, median/p99", *(f"{proof['p50']:.1f}/{proof['p99']:.0f} ms" for proof in proofs)],
+        ["CPU per message at that rate", *(microseconds(proof["cpu"]) for proof in proofs)],
+    ])
+
+
+def threads_table(results: list[dict[str, Any]]) -> str:
+    """`results` are those of `scripts/compare --tables threads`."""
+    names = [kind.name for kind in threads.KINDS.values()]
+    lines = [["", "default threads", "7 threads", "ratio"]]
+    for result in results:
+        if list(result["figures"]) != names:
+            raise ValueError("the results are not those of both servers of `./scripts/compare --tables threads`")
+        if any(faults(report) for reports in result["reports"].values() for report in reports):
+            raise ValueError(f"a run had errors: {result['title']}")
+        default, many = result["figures"].values()
+        lines.append([result["title"], microseconds(default), microseconds(many), f"{many / default:.2f}"])
+    return table(lines)
+
+
+def summary(results: dict[str, Any]) -> str:
+    """The tables that a run has so far."""
+    names = results["cpu"].keys()
+    has_day = names and all(name in results[key] for key in published.BYTE_TABLES for name in names)
+    return "\n".join([
+        *([day.markdown(published.day_results(results)["servers"])] if has_day else []),
+        *([operations_table(results["operations"])] if results["operations"] else []),
+        *([capacity_table(results["capacity"])] if results["capacity"] else []),
+    ])
+
+
+def day_blocks(results: dict[str, Any]) -> Blocks:
+    """`results` are those of `scripts/compare --tables day`."""
     servers, sizes = results["servers"], results["sizes"]
-    if missing := [name for name in [*DAY_SERVERS, *servers] if "costs" not in servers.get(name, {})]:
-        raise ValueError(f"the day was not measured on: {', '.join(dict.fromkeys(missing))}")
-    sized = next(name for name in sizing.SIZED if name in servers)
-    costs = servers[sized]["costs"]
-    headline = {name: servers[name] for name in DAY_SERVERS}
-    versions = ", ".join(f"{name} {servers[name]['version']}" for name in ("Stentor", "Prosody", "ejabberd"))
-    conditions = (f"Measured on {results['date']} on {results['cores']} cores, with {versions}. {sizes['users']:,} "
-                  f"users with {sizes['history_days']} days of history played a day in {sizes['day_seconds']} seconds.")
-    introduction = ("The cost of a user with two devices, who sends 42 encrypted messages "
-                    "[a day](docs/benchmarks.md#a-day). Prosody and ejabberd use PostgreSQL.")
+    if missing := [name for name in HEADLINE_SERVERS if "cpu_min" not in servers.get(name, {}).get("costs", {})]:
+        raise ValueError(f"the day was not measured on: {', '.join(missing)}")
+    peers = " and ".join(f"{name} {servers[name]['version']}" for name in ("Prosody", "ejabberd"))
+    introduction = (
+        "The cost of a user with two devices, who sends 42 encrypted messages [a day](docs/benchmarks.md#a-day). "
+        f"{peers} are tuned, and use PostgreSQL. The CPU time is that of {sizes['users']:,} users at a real pace, "
+        f"on {results['cores']} cores.")
+    conditions = (
+        f"Measured on {results['date']} with Stentor {servers['Stentor']['version']}, {peers}. "
+        f"{sizes['users']:,} users with {sizes['history_days']} days of history played {sizes['runs']} consecutive "
+        f"slices of {sizes['slice_seconds']} seconds, of a day of {sizes['day_seconds']:,} seconds. For the disk, "
+        f"{sizes['disk_users']} users played a whole day. For the memory, {sizes['idle_users']:,} users logged in, and "
+        "a tenth as many on another start.")
+    headline = day.markdown({name: servers[name] for name in HEADLINE_SERVERS}, HEADLINES)
+    costs = {name: result["costs"] for name, result in servers.items()}
     return {
-        "README.md": {
-            "day": f"{textwrap.fill(introduction, 120)}\n\n{day.markdown(headline, 'a day', DAY_HEADLINES)}",
-        },
-        "docs/benchmarks.md": {"day": f"{textwrap.fill(conditions, 120)}\n\n{day.markdown(servers)}"},
-        "docs/sizing.md": {
-            "needs": table(sizing.computed(costs)),
-            "assumptions": table([["assumed", ""], *map(list, sizing.ASSUMED)]),
-            "costs": table(sizing.measured(sized, costs)),
-        },
+        "README.md": {"day": f"{paragraph(introduction)}\n{headline}"},
+        "docs/benchmarks.md": {"day": f"{paragraph(conditions)}\n{day.markdown(servers)}"},
+        "docs/sizing.md": {name: table(lines) for name, lines in sizing.tables(costs).items()},
     }
 
 
-def large(rows: dict[str, Any]) -> str:
-    """The many rows that compare two releases say nothing about today's, so they are left out."""
-    return figures.markdown({name: row for name, row in rows.items()
-                             if not name.startswith("previous") and name not in LATENCY_ROWS})
+def blocks(results: dict[str, Any]) -> Blocks:
+    machine, proof = results["machine"], results["family"]["Stentor"]
+    rates = {name: column["capacity"] for name, column in results["capacity"].items()}
+    pages = day_blocks(published.day_results(results))
+    pages["README.md"]["capacity"] = paragraph(
+        f"On the same machine, Stentor's [capacity](docs/benchmarks.md#capacity) is {rates['Stentor']:,} archived "
+        f"messages per second, or {rates['Stentor on PostgreSQL']:,} on PostgreSQL. That of ejabberd is "
+        f"{rates['ejabberd']:,}, and that of Prosody {rates['Prosody']:,}.")
+    pages["docs/benchmarks.md"] |= {
+        "machine": paragraph(
+            f"The machine had {machine['cores']} cores ({machine['processor']}), {machine['memory'] / 2**30:.0f} GB of "
+            f"memory, {machine['system']} and PostgreSQL {results['postgres']}."),
+        "capacity": capacity_table(results["capacity"]),
+        "operations": operations_table(results["operations"]),
+    }
+    pages["docs/sizing.md"]["family"] = paragraph(
+        f"A server with {proof['users']} users and {proof['history_days']} days of their messages started and played a "
+        f"whole day under a memory cap of {proof['cap'] >> 20} MiB, which included the page cache. It lost nothing, "
+        f"and the p99 of its deliveries was {proof['p99']:.0f} ms. Its store took {proof['disk'] / 1e6:,.0f} MB.")
+    return pages
 
 
 def replaced(page: str, name: str, text: str) -> str:
@@ -119,7 +135,7 @@ def replaced(page: str, name: str, text: str) -> str:
     return page
 
 
-def updated(root: Path, pages: dict[str, dict[str, str]]) -> dict[str, str]:
+def updated(root: Path, pages: Blocks) -> dict[str, str]:
     """The text of each page, with these blocks in it."""
     files = {}
     for file, texts in pages.items():
@@ -140,34 +156,11 @@ def write_day(root: Path, results: dict[str, Any]) -> list[str]:
     return save(root, updated(root, day_blocks(results)))
 
 
-def write_latency(root: Path, rows: dict[str, Any]) -> list[str]:
-    """`rows` are results of scripts/scale."""
-    measured = {name: rows[name] for name in LATENCY_ROWS if name in rows}
-    if not measured:
-        raise ValueError(f"none of these rows was measured: {', '.join(LATENCY_ROWS)}")
-    return save(root, updated(root, {"docs/benchmarks.md": {"latency": figures.markdown(measured)}}))
-
-
-def write_threads(root: Path, results: list[dict[str, Any]]) -> list[str]:
-    """`results` are those of `scripts/compare --tables threads`."""
-    names = [kind.name for kind in threads.KINDS.values()]
-    lines = [["", "default threads", "7 threads", "ratio"]]
-    for result in results:
-        if list(result["figures"]) != names:
-            raise ValueError("the results are not those of both servers of `./scripts/compare --tables threads`")
-        if any(faults(report) for reports in result["reports"].values() for report in reports):
-            raise ValueError(f"a run had errors: {result['title']}")
-        default, many = result["figures"].values()
-        lines.append([result["title"], show("cpu", default), show("cpu", many), f"{many / default:.2f}"])
-    return save(root, updated(root, {"docs/benchmarks.md": {"threads": table(lines)}}))
-
-
-def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
-    """Writes all files or none, and returns their names."""
-    files = updated(root, blocks(results, scale))
-    columns = results["archiving"].items()
-    files["docs/benchmarks.svg"] = chart.svg([
-        (TITLES[name], [(server, costs[name], show(name, costs[name])) for server, costs in columns])
-        for name in HEADLINES
-    ])
+def write(root: Path, results: dict[str, Any]) -> list[str]:
+    """Writes all files or none, and returns their names. The manual has no figures of earlier builds."""
+    results = results | {"capacity": {name: results["capacity"][name] for name in results["cpu"]}}
+    files = updated(root, blocks(results))
+    curves = {name: capacity.curve(column["points"]) for name, column in results["capacity"].items()}
+    files["docs/benchmarks.svg"] = chart.logarithmic(
+        "p99 latency in milliseconds, by offered messages per second", curves, capacity.P99_MILLISECONDS_MAX)
     return save(root, files)

@@ -1,6 +1,7 @@
-"""The run of scripts/benchmarks: Stentor beside Prosody and ejabberd."""
+"""The run of scripts/benchmarks: the tables of the manual, each with a column for each server."""
 
-import contextlib
+import dataclasses
+import json
 import os
 import platform
 import re
@@ -8,109 +9,93 @@ import time
 from pathlib import Path
 from typing import Any
 
-import peers
-import usage
-from bench import FAILURES, Bench, Report, cpu_per_operation, faults, limited, run, say
-from database import Database
-from deployment import Deployment
+import capacity
+import family
+import operations
+from bench import COMPARE, FAILURES, Bench, run, say
 
 # isort: split
-from archives import ProsodyArchive, StentorArchive
-from servers import CONTACTS
-from services import EjabberdServices, ProsodyServices, StentorServices
+import day
+import day_cpu
+import day_disk
+import day_memory
+import day_sizes
+from day_servers import Peer, Site, StentorDay
 
-ORDINARY_RATE = 200
-SERVER_SECONDS = 360
-# The columns of the two tables. A number stands for Stentor on PostgreSQL with so many members.
-ARCHIVING = {
-    "Prosody": ProsodyArchive, "ejabberd": peers.Ejabberd, "ejabberd, backport": peers.Backported,
-    "ejabberd, 3 nodes": peers.Cluster, "Stentor": StentorArchive, "Stentor on PostgreSQL": 0, "Stentor, 3 members": 3,
-}
-IN_MEMORY = {"Prosody": ProsodyServices, "ejabberd": EjabberdServices, "Stentor": StentorServices}
-
-# The figures of one server, by name. CPU is in microseconds, delays in milliseconds, memory in bytes.
-Costs = dict[str, float]
+# Bytes do not depend on the state of the machine. So the peers' columns of these tables also hold for another build.
+BYTE_TABLES = ["disk", "memory"]
+TABLES = [*BYTE_TABLES, "family", "cpu", "operations", "capacity"]
+PEERS = [kind.name for kind in day.KINDS.values() if issubclass(kind, Peer)]
+SMALL_DAY = dataclasses.replace(day_sizes.QUICK, users=11, slice_seconds=2, history_days=1, idle_users=22, messages=100)
 
 
 class Benchmark:
-    """Measures one server after the other."""
+    """Measures what its file lacks, and saves the file after each column."""
 
-    def __init__(self, bench: Bench, is_small: bool) -> None:
-        self.bench = bench
-        self.seconds = 0.5 if is_small else 4.0
-        self.sessions, self.clients = (22, 20) if is_small else (2_002, 100)
-        self.chat = ["chat", "--clients", self.clients, "--sm"]
+    def __init__(self, bench: Bench, file: Path, is_small: bool) -> None:
+        self.bench, self.file, self.is_small = bench, file, is_small
+        self.site = Site(bench.folder, bench.certificate, bench.options())
+        self.day_sizes = SMALL_DAY if is_small else day_sizes.FULL
+        self.failed: list[str] = []
+        self.results: dict[str, Any] = {
+            "build": bench.build(), "is_small": is_small, "machine": machine(), "postgres": postgres_version(),
+            "sizes": dataclasses.asdict(self.day_sizes), **{table: {} for table in TABLES},
+        }
+        earlier = json.loads(file.read_text()) if file.exists() else {}
+        if earlier.get("sizes") != self.results["sizes"]:
+            return
+        if earlier["build"] == self.results["build"]:
+            self.results = earlier
+            return
+        for table in BYTE_TABLES:
+            self.results[table] = {name: column for name, column in earlier[table].items() if name in PEERS}
 
-    def column(self, table: str, name: str) -> Costs | None:
-        """`None` if it fails."""
-        say(f"{table}: {name}")
-        try:
-            with contextlib.ExitStack() as ending, limited(SERVER_SECONDS):
-                costs = (self.archiving if table == "archiving" else self.in_memory)(name, ending)
-        except FAILURES as failure:
-            print(f"FAILED {table}: {name}: {failure!r}", flush=True)
-            return None
-        print(f"{table}: {name}: " + ", ".join(f"{key} {value:,.1f}" for key, value in costs.items()), flush=True)
-        return costs
+    def measure(self, tables: list[str], kinds: list[Any], previous: Path | None) -> None:
+        COMPARE["install"]([package for kind in kinds for package in kind.packages])
+        for table in tables:
+            columns = {kind.name: (kind, self.site) for kind in kinds if table != "family" or kind is StentorDay}
+            if table == "capacity" and previous:
+                site = dataclasses.replace(self.site, options=self.bench.options(self.bench.copy(previous)))
+                columns[f"{run(previous, '--version').strip().capitalize()}, earlier build"] = StentorDay, site
+            missing = [name for name in columns if name not in self.results[table]]
+            # All servers play the day together.
+            for name in missing[:1] if table == "cpu" else missing:
+                say(table if table == "cpu" else f"{table}: {name}")
+                try:
+                    if table == "cpu":
+                        self.results[table] = day_cpu.measure(self.site, kinds, self.day_sizes)
+                    else:
+                        self.results[table][name] = self.column(table, *columns[name])
+                except FAILURES as failure:
+                    say(f"FAILED: {failure}")
+                    self.failed.append(f"{table}: {name}")
+                self.file.write_text(json.dumps(self.results, indent=1) + "\n")
 
-    def archiving(self, name: str, ending: contextlib.ExitStack) -> Costs:
-        costs: Costs = {"faults": 0}
-        kind = ARCHIVING[name]
-        if isinstance(kind, int):
-            server = self.on_postgres(kind, ending)
-        else:
-            server = self.bench.server(kind, self.sessions, ending)
-        with server.running():
-            self.idle(server, costs)
-            self.messages(server, costs)
-            self.measure(server, costs, "login", "login", "--clients", 16, "--seconds", self.seconds)
-            self.measure(server, costs, "presence", "presence", "--clients", min(110, self.sessions), "--window", 4,
-                         "--seconds", self.seconds)
-        return costs
+    def column(self, table: str, kind: Any, site: Site) -> dict[str, Any]:
+        if table in BYTE_TABLES:
+            return dict((day_disk if table == "disk" else day_memory).measure(site, kind, self.day_sizes))
+        if table == "family":
+            return family.measure(site, 1 if self.is_small else family.HISTORY_DAYS)
+        if table == "operations":
+            with site.deployed(kind, operations.ACCOUNTS) as server:
+                return operations.measure(server, 0.5 if self.is_small else 3)
+        sizes = capacity.SMALL if self.is_small else capacity.FULL
+        with site.deployed(kind, sizes.clients) as server:
+            return capacity.measure(server, sizes)
 
-    def in_memory(self, name: str, ending: contextlib.ExitStack) -> Costs:
-        costs: Costs = {"faults": 0}
-        server = self.bench.server(IN_MEMORY[name], 2 * self.clients, ending)
-        groups = ["--clients", 2 * self.clients, "--seconds", self.seconds]
-        with server.running():
-            self.messages(server, costs)
-            self.measure(server, costs, "web", *self.chat, "--websocket", "--seconds", self.seconds)
-            self.measure(server, costs, "rooms", "rooms", *groups, "--window", 2)
-            self.measure(server, costs, "nodes", "nodes", *groups)
-        return costs
 
-    def on_postgres(self, members: int, ending: contextlib.ExitStack) -> Deployment:
-        deployment = Deployment(self.bench, Database(self.bench, ending, {}), members)
-        deployment.seed("--accounts", self.sessions, "--messages", 0, "--quiet")
-        return deployment
+def missing_columns(results: dict[str, Any]) -> list[str]:
+    names = {table: [kind.name for kind in day.KINDS.values()] for table in TABLES} | {"family": [StentorDay.name]}
+    return [f"{table}: {name}" for table in TABLES for name in names[table] if name not in results.get(table, {})]
 
-    def measure(self, server: Any, costs: Costs, name: str, *arguments: object) -> None:
-        report: Report = server.load(*arguments, "--settle", 0.3, "--patience", 30)
-        if wrong := faults(report):
-            say(f"wrong in {name}: {wrong}")
-        costs["faults"] += sum(wrong.values())
-        costs[name] = cpu_per_operation(report)
-        costs.update({f"{name}_{rank}": report["latency_milliseconds"][rank] for rank in ("p50", "p99")})
 
-    def idle(self, server: Any, costs: Costs) -> None:
-        pids = server.pids()
-        own = pids[:-1] if len(pids) > 1 else pids
-        # The first clients pay for loading code.
-        server.load("idle", "--clients", CONTACTS + 1, "--seconds", 0, "--settle", 0.3)
-        usage.wait_until_quiet(pids, self.seconds)
-        empty = sum(map(usage.resident, usage.with_children(own)))
-        report = server.load("idle", "--clients", self.sessions, "--seconds", 2.5 * self.seconds)
-        costs["faults"] += sum(faults(report).values())
-        memory = sum(share["resident_bytes_at_end"] for share in report["server"]["each"][:len(own)])
-        costs["memory"] = (memory - empty) / self.sessions
-
-    def messages(self, server: Any, costs: Costs) -> None:
-        ordinary = [*self.chat, "--rate", ORDINARY_RATE]
-        # The first messages pay for loading code and preparing statements.
-        server.load(*ordinary, "--seconds", self.seconds / 4, "--settle", 0.3)
-        self.measure(server, costs, "ordinary", *ordinary, "--seconds", 2 * self.seconds)
-        self.measure(server, costs, "few", *self.chat, "--window", 2, "--seconds", self.seconds)
-        self.measure(server, costs, "flat", *self.chat, "--seconds", self.seconds)
+def day_results(results: dict[str, Any]) -> dict[str, Any]:
+    """The day, in the form of `scripts/compare --tables day`."""
+    servers = {
+        name: column | {"costs": column["costs"] | results["disk"][name] | results["memory"][name]}
+        for name, column in results["cpu"].items()
+    }
+    return {key: results["machine"][key] for key in ("date", "cores")} | {"sizes": results["sizes"], "servers": servers}
 
 
 def machine() -> dict[str, Any]:
@@ -125,9 +110,6 @@ def machine() -> dict[str, Any]:
     }
 
 
-def versions() -> dict[str, str]:
-    """Of the other programs, without the revisions of their packages."""
-    texts = {name: run("dpkg-query", "-W", "-f", "${Version}", name.lower()) for name in ("Prosody", "ejabberd")}
-    texts["the backport of ejabberd"] = peers.backported_version()
-    texts["PostgreSQL"] = run("psql", "--version")
-    return {name: re.findall(r"\d+\.[\d.]+", text)[0] for name, text in texts.items()}
+def postgres_version() -> str:
+    run(Path(__file__).resolve().parents[1] / "lib/postgres.sh", "install")
+    return str(re.findall(r"\d+\.[\d.]+", run("psql", "--version"))[0])

@@ -1,59 +1,89 @@
-"""The tables of docs/sizing.md, computed from the costs that `scripts/compare --tables day` has measured."""
+"""The tables of docs/sizing.md, computed from the measured costs of a day."""
 
 import math
 
-USERS = [10_000, 1_000_000, 10_000_000]
-# The servers by whose costs a cluster is sized. The first one that was measured counts.
-SIZED = ["Stentor, 3 members", "Stentor on PostgreSQL"]
-# What the workload does not say, and how much is kept in reserve. ASSUMED explains each.
-SESSIONS, PEAK, DAYS = 1.5, 3, 30
-USED, MEMBER_SESSIONS, MEMBERS_MIN, CORES_MIN, BASE_BYTES = 0.5, 100_000, 3, 2, 1e9
-# The memory of a user was measured with so many sessions.
-DEVICES = 2
+from family import CAP_BYTES
+
+# isort: split
+from day_sizes import PEAK
+
+SERVERS = {"a family of 20": 20, "an office of 1,000": 1_000, "100,000 users": 100_000}
+CLUSTERS = {"100,000 users": 100_000, "1,000,000 users": 1_000_000}
+MEMBERS = 3
+# What is kept in reserve. ASSUMED explains each.
+USED, SYSTEM_BYTES, DISK_RESERVE = 0.5, 128 << 20, 2
+# PostgreSQL's limit for one table.
+TABLE_BYTES_MAX = 32 * 2**40
+ARCHIVE_DAYS = {"30 days": 30, "a year": 365, "five years": 5 * 365}
 ASSUMED = [
-    ("sessions of a user in the busiest hour, including that of a sleeping phone", f"{SESSIONS}"),
-    ("the busiest hour, compared with the average", f"{PEAK} times"),
-    ("days for which messages are archived", f"{DAYS}"),
-    ("the share of cores and memory that is in use, after one member has failed", f"{USED:.0%}".replace("%", " %")),
-    ("sessions of a member at most, after one has failed", f"{MEMBER_SESSIONS:,}"),
-    ("members at least, and cores of a machine at least", f"{MEMBERS_MIN}, {CORES_MIN}"),
-    ("memory of a machine for the system and for buffers", f"{BASE_BYTES / 1e9:.0f} GB"),
+    ["users who are active on a day, and who have both devices connected in its busiest hour", "all"],
+    ["the busiest hour, compared with the average", f"{PEAK} times"],
+    ["the share of cores and memory that is in use; in a cluster, after one member has failed", f"{USED * 100:.0f} %"],
+    ["memory for the operating system; for the server at least", f"{SYSTEM_BYTES >> 20} MiB; {CAP_BYTES >> 20} MiB"],
+    ["disk, compared with the compacted data", f"{DISK_RESERVE} times"],
 ]
+
+Costs = dict[str, float]
 
 
 def size(count: float) -> str:
-    """Bytes, rounded up."""
-    return f"{math.ceil(count / 1e11) / 10:,} TB" if count >= 1e12 else f"{math.ceil(count / 1e9):,} GB"
+    """Bytes, rounded up to two digits."""
+    unit, name = next(pair for pair in ((1e12, "TB"), (1e9, "GB"), (1e6, "MB")) if count >= pair[0] or pair[0] == 1e6)
+    step = 10.0 ** (math.floor(math.log10(count / unit)) - 1)
+    return f"{math.ceil(count / unit / step) * step:g} {name}"
 
 
-def measured(server: str, costs: dict[str, float]) -> list[list[str]]:
-    return [
-        [f"measured: {server}", "members", "database"],
-        ["CPU per user and day", f"{costs['server_cpu']:,.0f} ms", f"{costs['database_cpu']:,.0f} ms"],
-        ["memory per user, with two devices connected", f"{costs['memory'] / 1e3:,.0f} kB", ""],
-        ["disk per user and day", "", f"{costs['disk'] / 1e3:,.0f} kB"],
-    ]
+def cores(users: float, milliseconds: float) -> str:
+    """`milliseconds` are the CPU time for one user and day."""
+    return str(math.ceil(users * PEAK / 86_400 * milliseconds / 1e3 / USED))
 
 
-def needs(users: int, costs: dict[str, float]) -> dict[str, str]:
-    sessions = users * SESSIONS
-    user_days_per_second = users * PEAK / 86_400
-    server_cores, database_cores = (user_days_per_second * costs[name] / 1e3 for name in ("server_cpu", "database_cpu"))
-    members = max(MEMBERS_MIN, math.ceil(sessions / MEMBER_SESSIONS) + 1)
-    survivors = members - 1
+def memory(users: float, base: float, costs: Costs) -> str:
+    return size(SYSTEM_BYTES + max(CAP_BYTES, (base + users * costs["memory"]) / USED))
+
+
+def yearly_disk(users: int, costs: Costs) -> str:
+    return size(users * 365 * costs["disk"] * DISK_RESERVE)
+
+
+def one_server(users: int, costs: Costs) -> dict[str, str]:
     return {
-        "sessions": f"{sessions:,.0f}",
-        "members": f"{members}",
-        "cores of each member": f"{max(CORES_MIN, math.ceil(server_cores / survivors / USED))}",
-        "memory of each member": size(BASE_BYTES + sessions * costs["memory"] / DEVICES / survivors / USED),
-        "cores of the database": f"{max(CORES_MIN, math.ceil(database_cores / USED))}",
-        # Clients mostly read what was written in the last hour.
-        "memory of the database": size(BASE_BYTES + user_days_per_second * 3_600 * costs["disk"]),
-        "disk of the database": size(users * DAYS * costs["disk"]),
+        "memory": memory(users, costs["memory_base"], costs), "cores": cores(users, costs["cpu"]),
+        "disk for a year of messages": yearly_disk(users, costs),
     }
 
 
-def computed(costs: dict[str, float]) -> list[list[str]]:
-    columns = [needs(users, costs) for users in USERS]
-    head = ["computed, not measured", *(f"{users:,} users" for users in USERS)]
-    return [head, *([name, *(column[name] for column in columns)] for name in columns[0])]
+def cluster(users: int, costs: Costs) -> dict[str, str]:
+    """`costs` were measured with MEMBERS members, and are their sum."""
+    each = users / (MEMBERS - 1)
+    return {
+        f"memory of each of {MEMBERS} members": memory(each, costs["memory_base"] / MEMBERS, costs),
+        "cores of each member": cores(each, costs["server_cpu"]),
+        "cores of the database": cores(users, costs["database_cpu"]),
+        "disk of the database, for a year of messages": yearly_disk(users, costs),
+    }
+
+
+def columns(cases: dict[str, dict[str, str]]) -> list[list[str]]:
+    rows = next(iter(cases.values()))
+    return [["", *cases], *([row, *(case[row] for case in cases.values())] for row in rows)]
+
+
+def table_limit(costs: Costs) -> list[list[str]]:
+    def users(days: int) -> str:
+        count = TABLE_BYTES_MAX / (days * costs["disk"])
+        return f"{float(f'{count:.2g}'):,.0f}"
+
+    return [["messages are kept for", *ARCHIVE_DAYS], ["users who fill the table", *map(users, ARCHIVE_DAYS.values())]]
+
+
+def tables(costs: dict[str, Costs]) -> dict[str, list[list[str]]]:
+    """The tables by the names of their marks. That of clusters needs costs that were measured on one."""
+    found = {
+        "one server": columns({name: one_server(users, costs["Stentor"]) for name, users in SERVERS.items()}),
+        "table limit": table_limit(costs["Stentor on PostgreSQL"]),
+        "assumptions": [["assumed", ""], *ASSUMED],
+    }
+    if of_cluster := costs.get(f"Stentor, {MEMBERS} members"):
+        found["cluster"] = columns({name: cluster(users, of_cluster) for name, users in CLUSTERS.items()})
+    return found

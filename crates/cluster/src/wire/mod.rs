@@ -8,7 +8,7 @@
 //! more than a small multiple of its size.
 //!
 //! The receiver parses each stanza again. Otherwise its header and the positions of its children would have to be in
-//! the frame, and nobody could check them. Parsing is the largest part of a frame's cost (`docs/benchmarks.md`).
+//! the frame, and nobody could check them. Parsing is the largest part of a frame's cost  (`benches/wire.rs`).
 
 mod coalesce;
 mod codec;

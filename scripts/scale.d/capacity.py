@@ -1,0 +1,96 @@
+"""The capacity of a server: the highest steady rate of archived messages at which p99 stays under a limit.
+
+Many clients send independently of each other, so the server gets no batches for free. Latency counts from the moment
+at which a message was due.
+"""
+
+import dataclasses
+from typing import Any
+
+from bench import Failed, Report, faults, say
+
+P99_MILLISECONDS_MAX = 50
+# The rates that are tried are LOWEST_RATE times a power of 2 ** (1 / STEPS), so they differ by 9 %.
+LOWEST_RATE, STEPS = 25, 8
+
+
+@dataclasses.dataclass(frozen=True)
+class CapacitySizes:
+    clients: int
+    # Short runs find the range. Only a long one counts, because it includes the store's merges and checkpoints.
+    probe_seconds: float
+    proof_seconds: float
+    first_step: int
+    last_step: int
+
+
+FULL = CapacitySizes(clients=500, probe_seconds=3, proof_seconds=60, first_step=3 * STEPS, last_step=15 * STEPS)
+SMALL = CapacitySizes(clients=20, probe_seconds=0.5, proof_seconds=1, first_step=0, last_step=2)
+
+
+def rate_at(step: int) -> int:
+    return round(LOWEST_RATE * float(2 ** (step / STEPS)))
+
+
+class Search:
+    """`points` has each run, with its offered rate."""
+
+    def __init__(self, server: Any, sizes: CapacitySizes) -> None:
+        self.server, self.sizes = server, sizes
+        self.points: list[dict[str, float]] = []
+
+    def load(self, rate: int, seconds: float) -> Report:
+        self.server.wait_until_quiet()
+        return dict(self.server.load("chat", "--clients", self.sizes.clients, "--sm", "--independent", "--rate", rate,
+                                     "--seconds", seconds, "--settle", 0.3, "--patience", 60))
+
+    def holds(self, step: int, seconds: float) -> bool:
+        if step < 0:
+            raise Failed(f"p99 is above {P99_MILLISECONDS_MAX} ms even at {LOWEST_RATE} messages a second")
+        rate = rate_at(step)
+        report = self.load(rate, seconds)
+        latency, wrong = report["latency_milliseconds"], faults(report)
+        self.points.append({
+            "rate": rate, "seconds": seconds, "p50": latency["p50"], "p99": latency["p99"],
+            "cpu": report["server"]["cpu_microseconds_per_operation"], "faults": sum(wrong.values()),
+        })
+        say(f"{rate:,} a second for {seconds} s: p99 {latency['p99']:,.1f} ms {wrong or ''}")
+        return not wrong and latency["p99"] < P99_MILLISECONDS_MAX
+
+    def highest_short_step(self) -> int:
+        """Doubles the rate until it fails, and then bisects."""
+        good, bad = -1, self.sizes.first_step
+        while bad <= self.sizes.last_step and self.holds_briefly(bad):
+            good, bad = bad, bad + STEPS
+        bad = min(bad, self.sizes.last_step + 1)
+        while bad - good > 1:
+            middle = (good + bad) // 2
+            good, bad = (middle, bad) if self.holds_briefly(middle) else (good, middle)
+        return good
+
+    def holds_briefly(self, step: int) -> bool:
+        """One pause of the machine can fail a short run. So a run whose median is still good is tried again."""
+        if self.holds(step, self.sizes.probe_seconds):
+            return True
+        return self.points[-1]["p50"] < P99_MILLISECONDS_MAX / 5 and self.holds(step, self.sizes.probe_seconds)
+
+    def capacity(self) -> int:
+        # The first messages pay for loading code and preparing statements.
+        self.load(rate_at(self.sizes.first_step), self.sizes.probe_seconds)
+        step = self.highest_short_step()
+        while not self.holds(step, self.sizes.proof_seconds):
+            # One step would not repair a run that has failed by far.
+            step -= 2 if self.points[-1]["p99"] > 4 * P99_MILLISECONDS_MAX else 1
+        return rate_at(step)
+
+
+def measure(server: Any, sizes: CapacitySizes) -> dict[str, Any]:
+    """`server` is one of day_servers.py, and does not run yet."""
+    search = Search(server, sizes)
+    with server.running():
+        return {"capacity": search.capacity(), "points": search.points}
+
+
+def curve(points: list[dict[str, float]]) -> list[tuple[float, float]]:
+    """The p99 at each offered rate, from its last run."""
+    return sorted({point["rate"]: point["p99"] for point in points}.items())
