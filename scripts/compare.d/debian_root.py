@@ -11,7 +11,6 @@ import sys
 from pathlib import Path
 
 RELEASE = "trixie"
-MIRROR = "http://deb.debian.org/debian"
 PACKAGES = ["ejabberd", "erlang-p1-pgsql", "prosody", "lua-dbi-postgresql"]
 # The package of the machine that makes the system.
 TOOL = "mmdebstrap"
@@ -21,6 +20,14 @@ mount --rbind /dev "$0/dev"; mount --rbind /proc "$0/proc"; mount --rbind /sys "
 mount -t tmpfs none "$0/tmp"; mkdir -p "$0$1"; mount --bind "$1" "$0$1"
 exec chroot --userspec=nobody:nogroup "$0" env --chdir "$@"
 """
+
+
+def mirror() -> str:
+    """The one from which this machine gets Debian's packages."""
+    query = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"]
+    if not (found := subprocess.check_output(query, text=True).split()):
+        sys.exit("this machine knows no mirror of Debian: it must run Debian, after `apt-get update`")
+    return found[0]
 
 
 @functools.cache
@@ -36,7 +43,7 @@ def root() -> Path:
         subprocess.run([
             TOOL, "--quiet", "--variant=minbase", f"--include={','.join(PACKAGES)}",
             f"--aptopt=APT::Default-Release {RELEASE}-backports", RELEASE, draft,
-            *(f"deb {MIRROR} {suite} main" for suite in (RELEASE, f"{RELEASE}-backports")),
+            *(f"deb {mirror()} {suite} main" for suite in (RELEASE, f"{RELEASE}-backports")),
         ], check=True)
         draft.rename(system)
     return system

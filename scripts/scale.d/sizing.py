@@ -8,7 +8,7 @@ from family import CAP_BYTES
 from day_sizes import PEAK
 
 SERVERS = {"a family of 20": 20, "an office of 1,000": 1_000, "100,000 users": 100_000}
-CLUSTERS = {"100,000 users": 100_000, "1,000,000 users": 1_000_000}
+CLUSTERS = {"100,000 users": 100_000, "400,000 users": 400_000}
 MEMBERS = 3
 # What is kept in reserve. ASSUMED explains each.
 USED, SYSTEM_BYTES, DISK_RESERVE = 0.5, 128 << 20, 2
