@@ -46,6 +46,7 @@ PUSH_DOMAIN, PUSH_SECRET = f"push.{DOMAIN}", "the-secret-of-the-push-component"
 RESUME_SECONDS = 3_600
 PATIENCE = ["--patience", 120, "--login-timeout", 120, "--settle", 0.5]
 QUIET_SECONDS_MAX = 20
+COMPACT = ["cargo", "run", "--quiet", "--locked", "--profile=ci", "--package=stentor-store", "--example=compact"]
 NO_HISTORY = History(0, 0)
 
 # The figures of one server, by name. CPU and latencies are in milliseconds, memory and disk in bytes.
@@ -315,7 +316,7 @@ class StentorDay(DayServer, Stentor):
             return super().compacted_bytes()
         with tempfile.TemporaryDirectory(dir=self.folder.parent) as place:
             copy = shutil.copytree(next(self.folder.glob("data/**/keyspaces")).parent, Path(place, "copy"))
-            return int(subprocess.check_output([self.options.load, "compact", copy]))
+            return int(subprocess.check_output([*COMPACT, copy], cwd=Path(__file__).parent))
 
 
 class StentorPostgresDay(StentorDay):

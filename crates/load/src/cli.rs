@@ -7,8 +7,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::shared_options::{CommonArgs, SecondsArg, interval};
 use crate::target::ResumptionPolicy;
 use crate::{
-    archive, audience, chaos, compact, day, delay, directory, failover, joins, nodes, occupants,
-    offline_messages, reconnect, rooms, seed,
+    archive, audience, chaos, day, delay, directory, failover, joins, nodes, occupants, offline_messages,
+    reconnect, rooms, seed,
 };
 
 /// Puts an XMPP server under load and checks that it loses nothing.
@@ -62,9 +62,6 @@ pub(crate) enum LoadCommand {
     /// The proxy before the database in `scripts/scale`
     #[command(hide = true)]
     Delay(delay::DelayProxyArgs),
-    /// Compacts a copy of an embedded store, for `scripts/benchmarks`
-    #[command(hide = true)]
-    Compact(compact::CompactArgs),
     /// The proxies of `scripts/cluster partition`
     #[command(hide = true)]
     Partitions(chaos::PartitionProxyArgs),

@@ -12,7 +12,6 @@ mod chaos;
 mod chat;
 mod check;
 mod cli;
-mod compact;
 mod component;
 mod day;
 mod delay;
@@ -74,7 +73,6 @@ fn main() -> ExitCode {
         LoadCommand::Partitions(partitions) => partitions.run(),
         LoadCommand::Seed(options) => options.run(),
         LoadCommand::Delay(options) => options.run(),
-        LoadCommand::Compact(options) => options.run(),
         LoadCommand::Scenario(command) => start(*command),
     };
     match result {
