@@ -23,7 +23,7 @@ import debian_root
 import usage
 from client import Client
 from clusters import Postgres, StentorClusterKept, StentorMember
-from durable import EJABBERD_SETTINGS, PROSODY_ROOMS
+from durable import EJABBERD_SETTINGS, PROSODY_ROOMS, debian_version
 from history import History, random_id
 from rows import faults
 from servers import (
@@ -195,7 +195,7 @@ class Peer(DayServer):
         return debian_root.command(self.folder, super().command())  # type: ignore[misc]
 
     def version(self) -> str:
-        return debian_root.version(self.name.lower())
+        return debian_version(self.name.lower(), debian_root.root())
 
 
 class ProsodyDay(Peer, Prosody):

@@ -52,9 +52,3 @@ def root() -> Path:
 def command(folder: Path, words: list[str]) -> list[str]:
     """Runs a program of that system as `nobody`, in `folder`. It keeps the process ID of the command."""
     return ["unshare", "--mount", "sh", "-c", ENTER, str(root()), str(folder), *words]
-
-
-def version(package: str) -> str:
-    """The version of the program in a package, without Debian's revision."""
-    query = ["dpkg-query", f"--admindir={root()}/var/lib/dpkg", "-W", "-f", "${source:Upstream-Version}", package]
-    return subprocess.check_output(query, text=True)

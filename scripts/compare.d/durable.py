@@ -55,9 +55,10 @@ muc_log_expires_after = "never"
 """
 
 
-def debian_version(package: str) -> str:
-    """The version of the program in a package, without Debian's revision."""
-    return subprocess.check_output(["dpkg-query", "-W", "-f", "${source:Upstream-Version}", package], text=True)
+def debian_version(package: str, root: Path = Path("/")) -> str:
+    """The version of the program in a package of the system at `root`, without Debian's revision."""
+    query = ["dpkg-query", f"--admindir={root / 'var/lib/dpkg'}", "-W", "-f", "${source:Upstream-Version}", package]
+    return subprocess.check_output(query, text=True)
 
 
 def wait_until_started(node: EjabberdNode) -> None:
