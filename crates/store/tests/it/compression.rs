@@ -39,7 +39,7 @@ fn query_as(engine_fixture: &mut EngineFixture, owner: &str, query: StoreQuery) 
     receiver.recv().unwrap().remove(0)
 }
 
-/// What the engine has for each of Juliet's entries.
+/// The stored bytes of each of Juliet's entries.
 fn stored_values(engine_fixture: &mut EngineFixture) -> Vec<Vec<u8>> {
     let QueryResult::Log(rows) = engine_fixture.query(&user(JULIET), after(0, 9)) else {
         panic!("{}: the log cannot be read", engine_fixture.name)
