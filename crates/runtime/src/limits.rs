@@ -51,3 +51,10 @@ pub const LOG_THROTTLE_INTERVAL: Duration = Duration::from_secs(60);
 pub fn hashing_max() -> usize {
     std::thread::available_parallelism().map_or(0, |cores| cores.get() / 2).max(2)
 }
+
+/// A timer may fire late by its duration divided by this. Short timers, which pace work, thus stay exact.
+pub const TIMER_SLACK_DIVISOR: u64 = 32;
+/// The most milliseconds by which a timer may fire late. The timeouts that depend on each other differ by far more.
+pub const TIMER_SLACK_MS_MAX: u64 = 250;
+/// The number of due timers that no longer wait for others. Larger batches would delay messages.
+pub const TIMER_BATCH_MAX: usize = 64;

@@ -10,7 +10,7 @@ use crate::metrics::{LatencyMetric, RuntimeCounter};
 use crate::removals::PendingRemovals;
 use crate::router::{RouterBatch, RouterMessage};
 use crate::start::RuntimeShared;
-use crate::timers::{TimerTarget, TimerWheel};
+use crate::timers::{TimerQueue, TimerTarget};
 use actix::{Addr, Message, Recipient};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -56,7 +56,7 @@ pub(crate) struct LocalArbiter {
     /// The sessions that belong to a component or another server, not to a client.
     peers: HashSet<u64>,
     pub serial: u64,
-    pub timers: TimerWheel,
+    pub timers: TimerQueue,
     pub outgoing: Vec<Vec<RouterMessage>>,
     pub outgoing_members: HashMap<MemberId, Vec<ToMember>>,
     /// Write sets and queries for which the store had no room, in order.
@@ -93,7 +93,7 @@ pub(crate) fn install(arbiter: u16, shared: Arc<RuntimeShared>) {
         sessions: HashMap::new(),
         peers: HashSet::new(),
         serial: 0,
-        timers: TimerWheel::default(),
+        timers: TimerQueue::new(),
         outgoing,
         outgoing_members: HashMap::new(),
         waiting_sets: VecDeque::new(),

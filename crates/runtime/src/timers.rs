@@ -1,11 +1,19 @@
-//! All timers of an arbiter, in one timer wheel.
+//! All timers of an arbiter.
+//!
+//! Waking an idle thread costs more than most timers' work, and each message sets several. So a timer has *slack*: it
+//! may fire a little late, together with later ones. Timers never fire early, and keep the order of their deadlines.
 
+use crate::limits::{TIMER_BATCH_MAX, TIMER_SLACK_DIVISOR, TIMER_SLACK_MS_MAX};
 use smallvec::SmallVec;
-use std::collections::HashMap;
-use std::task::{Context, Poll};
+use std::collections::{BTreeMap, HashMap};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use stentor_cluster::arbiter;
-use tokio_util::time::{DelayQueue, delay_queue};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+/// The longest sleep, in milliseconds. An empty queue sleeps too, so that a new timer only has to shorten the sleep.
+const SLEEP_MS_MAX: u64 = 3_600_000;
 
 /// The receiver of a timer.
 #[derive(Debug)]
@@ -16,109 +24,199 @@ pub(crate) enum TimerTarget {
     Session(u64, u64),
 }
 
-/// The timers of one arbiter.
-#[derive(Debug, Default)]
-pub(crate) struct TimerWheel {
-    wheel: DelayQueue<TimerTarget>,
-    /// The timers of each session. They are removed with the session, so that short connections leave nothing behind.
-    by_session: HashMap<u64, SmallVec<[delay_queue::Key; 2]>>,
+/// The position of a timer in its queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TimerKey {
+    deadline: u64,
+    serial: u64,
 }
 
-/// The wheel always keeps capacity for this number of timers.
-const CAPACITY_MIN: usize = 1_024;
+#[derive(Debug)]
+struct PendingTimer {
+    target: TimerTarget,
+    /// The deadline plus the slack.
+    latest: u64,
+}
 
-impl TimerWheel {
-    /// Adds a timer that fires after this time.
-    pub(crate) fn insert(&mut self, after: Duration, timer: TimerTarget) {
-        let session = if let TimerTarget::Session(serial, _) = timer { Some(serial) } else { None };
-        let key = self.wheel.insert(timer, after);
-        if let Some(serial) = session {
-            self.by_session.entry(serial).or_default().push(key);
+/// The timers of one arbiter. Times are in milliseconds since `start`.
+///
+/// tokio-util's `DelayQueue` has no slack, and wakes its task once for each level of its wheel that a timer passes.
+#[derive(Debug)]
+pub(crate) struct TimerQueue {
+    start: Instant,
+    timers: BTreeMap<TimerKey, PendingTimer>,
+    last_serial: u64,
+    /// The timers of each session. They are removed with the session, so that short connections leave nothing behind.
+    by_session: HashMap<u64, SmallVec<[TimerKey; 2]>>,
+    sleep: Pin<Box<Sleep>>,
+    /// When `sleep` ends.
+    wake_at: u64,
+}
+
+impl TimerQueue {
+    /// Creates an empty queue on the current tokio runtime.
+    pub(crate) fn new() -> Self {
+        let start = Instant::now();
+        Self {
+            start,
+            timers: BTreeMap::new(),
+            last_serial: 0,
+            by_session: HashMap::new(),
+            sleep: Box::pin(sleep_until(start)),
+            wake_at: 0,
+        }
+    }
+
+    /// Adds a timer that fires after this time, and within its slack.
+    pub(crate) fn insert(&mut self, after: Duration, target: TimerTarget) {
+        let deadline = ceil_millis(self.start.elapsed().saturating_add(after));
+        let slack = (ceil_millis(after) / TIMER_SLACK_DIVISOR).min(TIMER_SLACK_MS_MAX);
+        let latest = deadline.saturating_add(slack);
+        self.last_serial += 1;
+        let key = TimerKey { deadline, serial: self.last_serial };
+        if let TimerTarget::Session(session, _) = target {
+            self.by_session.entry(session).or_default().push(key);
+        }
+        self.timers.insert(key, PendingTimer { target, latest });
+        if latest < self.wake_at {
+            self.sleep_until(latest);
         }
     }
 
     /// The next timer that has fired.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<TimerTarget> {
-        match self.wheel.poll_expired(context) {
-            Poll::Ready(Some(expired)) => {
-                if let TimerTarget::Session(serial, _) = expired.get_ref()
-                    && let Some(keys) = self.by_session.get_mut(serial)
-                {
-                    keys.retain(|key| *key != expired.key());
-                }
-                Poll::Ready(expired.into_inner())
+        loop {
+            if !self.sleep.is_elapsed() {
+                ready!(self.sleep.as_mut().poll(context));
             }
-            // The task is also woken when a timer is added to an empty wheel.
-            Poll::Ready(None) | Poll::Pending => Poll::Pending,
+            if let Some(target) = self.pop_due() {
+                return Poll::Ready(target);
+            }
+            self.sleep_until(self.next_wake_up());
         }
     }
 
     /// Removes the timers of a session that has ended.
-    pub(crate) fn remove_session(&mut self, serial: u64) {
-        for key in self.by_session.remove(&serial).unwrap_or_default() {
-            self.wheel.try_remove(&key);
+    pub(crate) fn remove_session(&mut self, session: u64) {
+        for key in self.by_session.remove(&session).unwrap_or_default() {
+            self.timers.remove(&key);
         }
-        self.shrink();
     }
 
-    /// Frees memory after many timers have fired or were removed. This is rare, because as many timers must be added
-    /// before it can happen again.
+    /// Frees memory after many sessions have ended.
     pub(crate) fn shrink(&mut self) {
-        if self.wheel.capacity() > 4 * self.wheel.len().max(CAPACITY_MIN) {
-            self.wheel.compact();
-            self.by_session.shrink_to_fit();
-        }
+        self.by_session.shrink_to(2 * self.by_session.len());
     }
+
+    /// Removes the first timer, if its deadline has come by the end of the sleep.
+    fn pop_due(&mut self) -> Option<TimerTarget> {
+        let first = self.timers.first_entry()?;
+        if first.key().deadline > self.wake_at {
+            return None;
+        }
+        let (key, timer) = first.remove_entry();
+        if let TimerTarget::Session(session, _) = timer.target
+            && let Some(keys) = self.by_session.get_mut(&session)
+        {
+            keys.retain(|other| *other != key);
+        }
+        Some(timer.target)
+    }
+
+    /// The time at which the first slack runs out, or a whole batch is due.
+    fn next_wake_up(&self) -> u64 {
+        let mut wake_at = self.wake_at + SLEEP_MS_MAX;
+        for (count, (key, timer)) in (1..).zip(&self.timers) {
+            if count == TIMER_BATCH_MAX || key.deadline >= wake_at {
+                return wake_at.min(key.deadline);
+            }
+            wake_at = wake_at.min(timer.latest);
+        }
+        wake_at
+    }
+
+    fn sleep_until(&mut self, wake_at: u64) {
+        self.wake_at = wake_at;
+        self.sleep.as_mut().reset(self.start + Duration::from_millis(wake_at));
+    }
+}
+
+fn ceil_millis(duration: Duration) -> u64 {
+    duration.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::RefCell;
     use std::future::poll_fn;
 
+    /// Sets timers with these delays, and returns when they fire on the virtual clock.
+    async fn firing_times(delays: &[u64]) -> Vec<u64> {
+        let mut queue = TimerQueue::new();
+        for delay in delays {
+            queue.insert(Duration::from_millis(*delay), TimerTarget::Session(0, *delay));
+        }
+        let mut times = Vec::new();
+        for delay in delays {
+            let fired = poll_fn(|context| queue.poll(context)).await;
+            assert!(matches!(fired, TimerTarget::Session(0, token) if token == *delay), "{fired:?}");
+            times.push(ceil_millis(queue.start.elapsed()));
+        }
+        times
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn wheel_shrinks_after_its_timers_have_fired() {
-        let mut timer_wheel = TimerWheel::default();
-        let timer = || TimerTarget::Arbiter(arbiter::ArbiterTimer::ExpireStreams);
-        for _ in 0..5_000 {
-            timer_wheel.insert(Duration::from_secs(1), timer());
-        }
-        timer_wheel.insert(Duration::from_secs(60), TimerTarget::Session(7, 3));
-        for _ in 0..5_000 {
-            poll_fn(|context| timer_wheel.poll(context)).await;
-        }
-        timer_wheel.shrink();
-        assert!(timer_wheel.wheel.capacity() <= CAPACITY_MIN, "{}", timer_wheel.wheel.capacity());
-        let last = poll_fn(|context| timer_wheel.poll(context)).await;
-        assert!(matches!(last, TimerTarget::Session(7, 3)), "{last:?}");
+    async fn close_timers_share_a_wake_up_within_their_slack() {
+        assert_eq!(firing_times(&[0, 1, 20]).await, [0, 1, 20]);
+        assert_eq!(firing_times(&[2_000, 2_010, 2_062, 2_063]).await, [2_062, 2_062, 2_062, 2_127]);
+        assert_eq!(firing_times(&[3 * SLEEP_MS_MAX]).await, [3 * SLEEP_MS_MAX + TIMER_SLACK_MS_MAX]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dense_timers_fire_in_small_batches() {
+        let times = firing_times(&Vec::from_iter(60_000..61_000)).await;
+        assert_eq!(times.chunk_by(PartialEq::eq).map(<[u64]>::len).max(), Some(TIMER_BATCH_MAX));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_timer_shortens_the_sleep() {
+        let queue = RefCell::new(TimerQueue::new());
+        queue.borrow_mut().insert(Duration::MAX, TimerTarget::Session(0, 0));
+        let insert = async {
+            tokio::time::advance(Duration::from_secs(1)).await;
+            queue.borrow_mut().insert(Duration::from_millis(5), TimerTarget::Session(0, 1));
+        };
+        let (fired, ()) = tokio::join!(poll_fn(|context| queue.borrow_mut().poll(context)), insert);
+        assert!(matches!(fired, TimerTarget::Session(0, 1)), "{fired:?}");
+        assert_eq!(ceil_millis(queue.borrow().start.elapsed()), 1_005);
     }
 
     /// S020 of the security tests: the timers of a session are removed with it.
     #[tokio::test(start_paused = true)]
     async fn timers_end_with_their_session() {
-        let mut timer_wheel = TimerWheel::default();
+        let mut queue = TimerQueue::new();
         for serial in 0..5_000 {
-            timer_wheel.insert(Duration::from_secs(30), TimerTarget::Session(serial, 0));
-            timer_wheel.insert(Duration::from_secs(1 + serial % 2), TimerTarget::Session(serial, 1));
-            timer_wheel.insert(Duration::from_secs(300), TimerTarget::Session(serial, 2));
+            queue.insert(Duration::from_secs(30), TimerTarget::Session(serial, 0));
+            queue.insert(Duration::from_secs(1 + serial % 2), TimerTarget::Session(serial, 1));
+            queue.insert(Duration::from_secs(300), TimerTarget::Session(serial, 2));
         }
         for serial in 1..5_000 {
-            timer_wheel.remove_session(serial);
+            queue.remove_session(serial);
         }
-        assert_eq!((timer_wheel.wheel.len(), timer_wheel.by_session.len()), (3, 1));
-        assert!(timer_wheel.wheel.capacity() <= 4 * CAPACITY_MIN, "{}", timer_wheel.wheel.capacity());
+        assert_eq!((queue.timers.len(), queue.by_session.len()), (3, 1));
         // Remaining sessions get all their timers in time, including later ones.
-        timer_wheel.insert(Duration::from_secs(60), TimerTarget::Session(7, 3));
+        queue.insert(Duration::from_secs(60), TimerTarget::Session(7, 3));
         let mut fired = Vec::new();
         for _ in 0..4 {
-            match poll_fn(|context| timer_wheel.poll(context)).await {
+            match poll_fn(|context| queue.poll(context)).await {
                 TimerTarget::Session(serial, token) => fired.push((serial, token)),
                 other => panic!("{other:?}"),
             }
         }
         assert_eq!(fired, [(0, 1), (0, 0), (7, 3), (0, 2)]);
-        timer_wheel.remove_session(0);
-        timer_wheel.remove_session(7);
-        assert_eq!(timer_wheel.by_session.len(), 0);
+        queue.remove_session(0);
+        queue.remove_session(7);
+        assert_eq!(queue.by_session.len(), 0);
     }
 }
