@@ -238,6 +238,11 @@ class EjabberdDay(Peer, Ejabberd):
         # With Nagle's algorithm, some statements to PostgreSQL wait 40 ms.
         return [*super().command(), "-kernel", "inet_default_connect_options", "[{nodelay,true}]"]
 
+    def environment(self) -> dict[str, str]:
+        system = debian_root.root()
+        libraries = next(system.glob("usr/lib/*/ejabberd-*")).parent.relative_to(system)
+        return {**super().environment(), "ERL_LIBS": f"/{libraries}"}
+
     def configure(self) -> None:
         self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
         psql(self.postgres, rf"\i '{debian_root.root()}/usr/share/ejabberd/sql/pg.sql'")
