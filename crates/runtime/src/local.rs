@@ -278,25 +278,20 @@ impl LocalArbiter {
             self.waiting_sets.push_back(set);
             return;
         }
-        let store = &self.shared.store;
         let number = self.state.number();
-        let written = match offer {
-            None => store.write(number, set),
-            Some(offer) => match store.write_with_offer(number, set) {
-                Ok(cork) => {
-                    let arbiter = usize::from(self.shared.arbiter_of(&offer.recipient));
-                    if let Some(queue) = self.outgoing.get_mut(arbiter)
-                        && let Some(cork) = cork
-                    {
-                        queue.push(RouterMessage::Offer(self.state.table().version(), offer, cork));
-                    }
-                    Ok(())
-                }
-                Err(rejected) => Err(rejected),
-            },
+        let cork = match self.shared.store.write_corked(number, set) {
+            Ok(cork) => cork,
+            Err((_, set)) => return self.waiting_sets.push_back(set),
         };
-        if let Err((_, set)) = written {
-            self.waiting_sets.push_back(set);
+        let (arbiter, message) = match offer {
+            Some(offer) if self.shared.store.takes_offers() => {
+                let arbiter = self.shared.arbiter_of(&offer.recipient);
+                (arbiter, RouterMessage::Offer(self.state.table().version(), offer, cork))
+            }
+            _ => (number, RouterMessage::Uncork(cork)),
+        };
+        if let Some(queue) = self.outgoing.get_mut(usize::from(arbiter)) {
+            queue.push(message);
         }
     }
 

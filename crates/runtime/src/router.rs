@@ -20,6 +20,9 @@ pub(crate) enum RouterMessage {
     Rows(EntityKey, Epoch, Option<u64>, Vec<QueryResult>),
     /// An offer, with the version of its sender's table.
     Offer(u64, Arc<CommitOffer>, WriteCork),
+    /// The cork of a write set of this arbiter. The actors that were ready have run by the time that it arrives, so
+    /// their writes share one commit.
+    Uncork(WriteCork),
     /// The store's results for write sets.
     Committed(Vec<CommitResult>),
     /// The store has room again.
@@ -96,6 +99,7 @@ impl Handler<RouterBatch> for ArbiterRouter {
                     }
                     RouterMessage::Committed(results) => local.on_committed(results),
                     RouterMessage::Offer(table, offer, cork) => local.on_offer(table, offer, cork),
+                    RouterMessage::Uncork(cork) => drop(cork),
                     RouterMessage::StoreCapacity => local.on_store_capacity(),
                 }
             }

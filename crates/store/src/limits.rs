@@ -56,3 +56,6 @@ pub const RESTORE_BYTES_MAX: usize = 1024 * 1024;
 pub const EXPORT_LINE_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
 
 const _: () = assert!(KEY_BYTES_MAX < 64 * 1024, "engines take keys of so many bytes");
+
+/// The number of corked write sets that wake an idle writer anyway. So it works in parallel with a long burst.
+pub const CORKED_SETS_MAX: usize = 32;

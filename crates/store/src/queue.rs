@@ -1,7 +1,7 @@
 //! A bounded queue between threads. A consumer takes many items in one go.
 
+use crate::limits::CORKED_SETS_MAX;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -71,7 +71,7 @@ impl<T> BoundedQueue<T> {
         self.push_as(false, producer, weight, item)
     }
 
-    /// Adds an item, or returns it. A corked item wakes no consumer until the next item or [`BoundedQueue::flush`].
+    /// Adds an item, or returns it. A corked item wakes no consumer until [`BoundedQueue::flush`], unless many follow it.
     pub(crate) fn push_as(
         &self,
         is_corked: bool,
@@ -92,11 +92,11 @@ impl<T> BoundedQueue<T> {
         }
         state.weight += weight;
         state.items.push_back((weight, item));
-        match state.items.len().cmp(&state.wanted) {
-            Ordering::Less => state.last_push = Some(Instant::now()),
-            Ordering::Equal if is_corked => state.is_wake_pending = true,
-            Ordering::Greater if !state.is_wake_pending => {}
-            Ordering::Equal | Ordering::Greater => self.wake_one(state),
+        match state.items.len().checked_sub(state.wanted) {
+            None => state.last_push = Some(Instant::now()),
+            Some(1..) if !state.is_wake_pending => {}
+            Some(..CORKED_SETS_MAX) if is_corked => state.is_wake_pending = true,
+            Some(_) => self.wake_one(state),
         }
         Ok(())
     }
@@ -230,6 +230,23 @@ mod tests {
         assert_eq!(queue.take(9, true, &mut taken), Some(vec![]));
         assert_eq!(queue.take(9, true, &mut taken), None);
         assert_eq!(taken, ['a', 'c', 'e']);
+    }
+
+    #[test]
+    fn corked_items_defer_the_wake_up_until_a_flush_or_a_limit() {
+        let queue = BoundedQueue::new(99, 0);
+        let is_deferred = || queue.state.lock().is_wake_pending;
+        let push_corked = || queue.push_as(true, 0, 0, ()).unwrap();
+        let ends: [&dyn Fn(); 3] = [&|| queue.flush(), &|| queue.push(0, 0, ()).unwrap(), &push_corked];
+        for end in ends {
+            for _ in 0..CORKED_SETS_MAX {
+                push_corked();
+                assert!(is_deferred());
+            }
+            end();
+            assert!(!is_deferred());
+            queue.take(99, false, &mut Vec::new());
+        }
     }
 
     #[test]

@@ -209,7 +209,7 @@ pub struct Store {
     secret: Option<StoreSecret>,
 }
 
-/// Defers waking an idle writer for a write set, until the next set arrives or this is dropped.
+/// Defers waking an idle writer for a write set, until this or another cork is dropped.
 #[derive(Debug)]
 pub struct WriteCork(Arc<BoundedQueue<(u16, WriteSet)>>);
 
@@ -373,18 +373,18 @@ impl Store {
         self.push(false, arbiter, set)
     }
 
-    /// [`Store::write`] for a set that makes an offer. Keep the cork until the recipient has written its own set.
-    /// Without a cork, the engine takes no offers, and none may be sent.
+    /// [`Store::write`] for a set that others may follow at once. Keep the cork until they are written.
     ///
     /// # Errors
     /// The queue is full or closed. The set is returned, as in [`Store::write`].
-    pub fn write_with_offer(
-        &self,
-        arbiter: u16,
-        set: WriteSet,
-    ) -> Result<Option<WriteCork>, (GateError, WriteSet)> {
-        self.push(self.inner.rejects_orphans, arbiter, set)?;
-        Ok(self.inner.rejects_orphans.then(|| WriteCork(Arc::clone(&self.inner.sets))))
+    pub fn write_corked(&self, arbiter: u16, set: WriteSet) -> Result<WriteCork, (GateError, WriteSet)> {
+        self.push(true, arbiter, set)?;
+        Ok(WriteCork(Arc::clone(&self.inner.sets)))
+    }
+
+    /// True if a sender and a recipient can share a commit in this engine. Otherwise no offer may be sent.
+    pub fn takes_offers(&self) -> bool {
+        self.inner.rejects_orphans
     }
 
     fn push(&self, is_corked: bool, arbiter: u16, mut set: WriteSet) -> Result<(), (GateError, WriteSet)> {
