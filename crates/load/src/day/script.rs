@@ -341,9 +341,10 @@ impl MeshScript {
 
 impl ClientGroup for MeshScript {
     async fn set_up(&mut self, run: &LoadRun) -> Result<(), ClientError> {
+        // Otherwise each mesh would have a request in flight, and thousands of them would overload the server. One
+        // permit covers the whole mesh: its devices read nothing while it waits, and a server would disconnect them.
+        let permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
         for user in 0..USERS {
-            // Otherwise each mesh would have a request in flight, and thousands of them would overload the server.
-            let _permit = run.logins.acquire().await.map_err(|_| ClientError::Closed)?;
             for device in [phone(user), laptop(user)] {
                 let account = self.mesh.device(device)?.account;
                 let link = run.log_in_now(account, Some(resource(device))).await?;
@@ -354,6 +355,7 @@ impl ClientGroup for MeshScript {
             self.publish_avatar(run, user, &avatar).await?;
         }
         self.mesh.settle(run, "logging in").await?;
+        drop(permit);
         self.warm_up(run).await
     }
 
