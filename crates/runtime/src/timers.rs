@@ -170,7 +170,8 @@ mod tests {
     async fn close_timers_share_a_wake_up_within_their_slack() {
         assert_eq!(firing_times(&[0, 1, 20]).await, [0, 1, 20]);
         assert_eq!(firing_times(&[2_000, 2_010, 2_062, 2_063]).await, [2_062, 2_062, 2_062, 2_127]);
-        assert_eq!(firing_times(&[3 * SLEEP_MS_MAX]).await, [3 * SLEEP_MS_MAX + TIMER_SLACK_MS_MAX]);
+        let hours = 5 * SLEEP_MS_MAX / 2;
+        assert_eq!(firing_times(&[hours]).await, [hours + TIMER_SLACK_MS_MAX]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn new_timer_shortens_the_sleep() {
+    async fn new_timer_advances_the_wake_up() {
         let queue = RefCell::new(TimerQueue::new());
         queue.borrow_mut().insert(Duration::MAX, TimerTarget::Session(0, 0));
         let insert = async {
