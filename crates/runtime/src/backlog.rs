@@ -11,6 +11,8 @@ use stentor_xmpp::Stanza;
 
 thread_local! {
     static BACKLOG: Cell<usize> = const { Cell::new(0) };
+    /// The number of guards, including those without weight.
+    static GUARDS: Cell<usize> = const { Cell::new(0) };
     /// The write sets in flight, oldest first.
     static SETS: RefCell<VecDeque<BacklogGuard>> = const { RefCell::new(VecDeque::new()) };
     /// Messages to other members since the links last had room.
@@ -18,13 +20,19 @@ thread_local! {
 }
 
 /// A part of this arbiter's backlog. It counts until it is dropped, which must happen on the same thread.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct BacklogGuard(usize);
 
 impl BacklogGuard {
     fn new(weight: usize) -> Self {
         BACKLOG.set(BACKLOG.get() + weight);
+        GUARDS.set(GUARDS.get() + 1);
         Self(weight)
+    }
+
+    /// Creates a guard for work that causes no backpressure, but must be done before the server stops.
+    pub(crate) fn weightless() -> Self {
+        Self::new(0)
     }
 
     /// Creates a guard for stanzas or writes of one account, with these sizes.
@@ -46,6 +54,7 @@ impl BacklogGuard {
 impl Drop for BacklogGuard {
     fn drop(&mut self) {
         BACKLOG.set(BACKLOG.get().saturating_sub(self.0));
+        GUARDS.set(GUARDS.get().saturating_sub(1));
     }
 }
 
@@ -66,9 +75,9 @@ pub(crate) fn sent(count: usize) {
     SENT.set(SENT.get().saturating_add(count));
 }
 
-/// True if this arbiter has no event to handle, and no write in flight.
+/// True if this arbiter has no message in an entity's mailbox, and no write in flight.
 pub(crate) fn is_empty() -> bool {
-    BACKLOG.get() == 0
+    GUARDS.get() == 0
 }
 
 /// True if this arbiter has too much to do, or another member does not keep up with it.
@@ -91,7 +100,8 @@ fn has_congested_link() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stentor_engine::{EntityKey, Epoch};
+    use crate::entity_actor::EntityEnvelope;
+    use stentor_engine::{EntityKey, Epoch, SupervisorMessage};
     use stentor_xmpp::BareJid;
 
     fn set(writes: usize) -> WriteSet {
@@ -120,6 +130,15 @@ mod tests {
             record_write_finished();
         }
         assert_eq!(BACKLOG.get(), 0);
+    }
+
+    /// Otherwise the store could close before an account has written the streams that the next process resumes.
+    #[test]
+    fn arbiter_is_not_idle_before_its_entities_have_shut_down() {
+        let envelope = EntityEnvelope::new(SupervisorMessage::Shutdown);
+        assert!(!is_empty());
+        drop(envelope);
+        assert!(is_empty());
     }
 
     #[test]

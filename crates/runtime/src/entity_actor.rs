@@ -16,7 +16,7 @@ use stentor_engine::{
 use stentor_entity_core::AnyEntity;
 use stentor_store::WriteCork;
 
-/// A message for an entity's mailbox. An event counts towards the arbiter's backlog until it is handled.
+/// A message for an entity's mailbox. It counts towards the arbiter's backlog until it is handled.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct EntityEnvelope(SupervisorMessage, BacklogGuard, Option<WriteCork>);
@@ -26,14 +26,14 @@ impl EntityEnvelope {
         let backlog_guard = if let SupervisorMessage::Event(event, _) = &message {
             BacklogGuard::from_event(event)
         } else {
-            BacklogGuard::default()
+            BacklogGuard::weightless()
         };
         Self(message, backlog_guard, None)
     }
 
     /// Wraps a commit offer. The cork is held until the entity has handled the offer.
     pub(crate) fn offer(offer: Arc<CommitOffer>, cork: WriteCork) -> Self {
-        Self(SupervisorMessage::Offer(offer), BacklogGuard::default(), Some(cork))
+        Self(SupervisorMessage::Offer(offer), BacklogGuard::weightless(), Some(cork))
     }
 }
 
