@@ -105,20 +105,33 @@ impl<T: Send> CursorPage<T> {
 }
 
 impl CliSession {
-    /// Prints all pages of a [`CursorPage`] as one list. `after` is the operation's field of that name.
+    /// The entries of all pages of a [`CursorPage`]. `after` is the operation's field of that name.
+    ///
+    /// # Errors
+    /// A call has failed.
+    pub fn fetch_all_cursor_pages<T, O: Operation<Output = CursorPage<T>>>(
+        &mut self,
+        operation: &mut O,
+        after: fn(&mut O) -> &mut Option<String>,
+    ) -> Result<Vec<T>, CliError> {
+        let mut entries = Vec::new();
+        loop {
+            let page = self.call(operation)?;
+            entries.extend(page.entries);
+            if page.position.next.is_none() {
+                return Ok(entries);
+            }
+            *after(operation) = page.position.next;
+        }
+    }
+
+    /// Prints the entries of [`Self::fetch_all_cursor_pages`] as one list.
     pub(crate) fn print_all_cursor_pages<T: Serialize + Send, O: Operation<Output = CursorPage<T>>>(
         &mut self,
         mut operation: O,
         after: fn(&mut O) -> &mut Option<String>,
     ) -> Result<(), CliError> {
-        let mut all = CursorPage::from_entries(Vec::new(), None);
-        loop {
-            let page = self.call(&operation)?;
-            all.entries.extend(page.entries);
-            if page.position.next.is_none() {
-                return self.output.print(&all.entries, |_| operation.format_output(&all));
-            }
-            *after(&mut operation) = page.position.next;
-        }
+        let all = CursorPage::from_entries(self.fetch_all_cursor_pages(&mut operation, after)?, None);
+        self.output.print(&all.entries, |_| operation.format_output(&all))
     }
 }

@@ -89,6 +89,34 @@ fn deleted_account_returns_with_its_messages_and_groups() {
 }
 
 #[test]
+fn new_owner_of_a_deleted_name_inherits_nothing_through_an_export() {
+    let old = CheckedServer::start(&[UNDO]);
+    old.ensure_account(JULIET);
+    old.ensure_account(ROMEO);
+    assert_succeeds(&old, &format!("user befriend {JULIET} {ROMEO}"));
+    assert_succeeds(&old, &format!("room create club@rooms.example.org --owner {ROMEO}"));
+    assert_succeeds(&old, "room change club@rooms.example.org membersonly=1");
+    wait_for("the room is listed", || old.run_json(&["room", "list"])[0].is_object());
+    assert_succeeds(&old, &format!("user trash {ROMEO}"));
+    let folder = old.folder().join("export");
+    let folder = folder.to_str().unwrap();
+    let exported = old.run_json(&["export", "example.org", "--folder", folder]);
+
+    let new = CheckedServer::start(&[]);
+    let imported = new.run_json(&["import", folder]);
+    new.ensure_account(ROMEO);
+    let mut romeo = TestClient::bound(&new, address("trash"), &format!("{ROMEO}/a"));
+    let history = send_iq(&mut romeo, "club@rooms.example.org", "set", "<query xmlns='urn:xmpp:mam:2'/>");
+    assert!(history.contains("<forbidden"), "{history}");
+    assert!(!roster(&new, JULIET).contains(ROMEO));
+    assert!(exported["left_out"].to_string().contains(ROMEO), "{exported}");
+    assert_eq!(imported["counts"]["names of removed accounts"], 1);
+    drop(romeo);
+    stop(old);
+    stop(new);
+}
+
+#[test]
 fn own_deletion_can_be_undone() {
     let console = ConsoleFixture::with(&[ON[0], UNDO]);
     let juliet = AccountBrowser::log_in(&console, "juliet", PASSWORD).unwrap();

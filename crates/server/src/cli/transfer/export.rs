@@ -1,5 +1,6 @@
 //! `stentor export`: a folder with a file of XEP-0227, and the uploaded files.
 
+use std::collections::HashSet;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -11,7 +12,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
-use stentor_admin::operations::{group_list, transfer, user_list};
+use stentor_admin::operations::{group_list, transfer, user_list, user_trash};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export};
 use stentor_transfer::{
     ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,
@@ -74,6 +75,8 @@ struct ExportRun<'a> {
     is_for_peer: bool,
     /// The exported address, until it is recorded in the audit log.
     unaudited_address: Option<String>,
+    /// The deleted accounts that could still be restored. The export is as it would be after their erasure.
+    deleted: HashSet<String>,
     summary: TransferSummary,
 }
 
@@ -107,6 +110,7 @@ fn export(
         has_files,
         is_for_peer: export_format.is_some(),
         unaudited_address,
+        deleted: HashSet::new(),
         summary: TransferSummary::default(),
     };
     match address.local() {
@@ -138,9 +142,23 @@ fn create(path: &Path) -> Result<File, CliError> {
         .map_err(|error| CliError::for_file(path, &error))
 }
 
+/// The account to which a record gives access, or whose request for access it holds.
+fn grantee(record: &TransferRecord) -> Option<&str> {
+    let jid = match record {
+        TransferRecord::Affiliation { jid, affiliation, .. } if affiliation != "outcast" => jid,
+        TransferRecord::Contact(contact) => &contact.jid,
+        TransferRecord::Request { jid, .. }
+        | TransferRecord::Subscription { jid, .. }
+        | TransferRecord::RoomSubscriber { jid, .. } => jid,
+        _ => return None,
+    };
+    jid.split('/').next()
+}
+
 impl ExportRun<'_> {
     fn export_domain(&mut self, domain: &DomainInput) -> Result<(), TransferAbortError> {
         self.export_owner(&TransferOwner::Host(domain.to_string()))?;
+        self.export_deleted_names(domain)?;
         let mut accounts: user_list::List =
             serde_json::from_value(json!({ "host": domain })).map_err(|_| unexpected())?;
         loop {
@@ -165,6 +183,20 @@ impl ExportRun<'_> {
             |is_nodes| transfer::ListOwners { domain: domain.clone(), is_nodes, after: None, service: None };
         self.export_listed(list(false))?;
         self.export_listed(list(true))
+    }
+
+    /// Keeps the names of deleted accounts reserved. Their data is left out.
+    fn export_deleted_names(&mut self, domain: &DomainInput) -> Result<(), TransferAbortError> {
+        let host = TransferOwner::Host(domain.to_string());
+        let mut list =
+            user_trash::Deleted { search: None, host: Some(domain.clone()), limit: None, after: None };
+        for account in self.cli_session.fetch_all_cursor_pages(&mut list, |list| &mut list.after)? {
+            let (name, _) = account.jid.split_once('@').ok_or_else(unexpected)?;
+            self.add(&host, 0, TransferRecord::RemovedName(name.to_owned()))?;
+            self.summary.report.record_omitted(&account.jid, "deleted accounts: restore one to export it");
+            self.deleted.insert(account.jid);
+        }
+        Ok(())
     }
 
     /// Exports all rooms or nodes that `request` lists, page by page.
@@ -199,7 +231,9 @@ impl ExportRun<'_> {
                 self.summary.report.record_omitted(owner, &reason);
             }
             for (position, piece) in page.pieces {
-                self.add(owner, position, piece)?;
+                if !grantee(&piece).is_some_and(|account| self.deleted.contains(account)) {
+                    self.add(owner, position, piece)?;
+                }
             }
             next = page.next;
         }
