@@ -18,4 +18,7 @@ def measure(site: Site, kind: Any, sizes: DaySizes) -> Costs:
     few, many = sizes.few_idle_users(), sizes.idle_users
     with_few, with_many = (resident(site, kind, users) for users in (few, many))
     slope = (with_many - with_few) / (many - few)
-    return {"memory": slope, "memory_base": with_few - few * slope, "memory_few": with_few, "memory_many": with_many}
+    return {
+        "memory": slope, "memory_base": with_few - few * slope, "memory_few": with_few, "memory_many": with_many,
+        "memory_users": many,
+    }

@@ -4,10 +4,17 @@ Many clients send independently of each other, so the server gets no batches for
 at which a message was due.
 """
 
+import contextlib
 import dataclasses
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from bench import Failed, Report, faults, say
+from bench import Bench, Failed, Report, faults, say
+from figures import Figure
+from sizes import Sizes
+
+# isort: split
+from day_servers import StentorDay
 
 P99_MILLISECONDS_MAX = 50
 # The rates that are tried are LOWEST_RATE times a power of 2 ** (1 / STEPS), so they differ by 9 %.
@@ -32,6 +39,14 @@ def rate_at(step: int) -> int:
     return round(LOWEST_RATE * float(2 ** (step / STEPS)))
 
 
+def bisect(good: int, bad: int, holds: Callable[[int], bool]) -> int:
+    """The highest step that holds, between one that does and a higher one that does not."""
+    while bad - good > 1:
+        middle = (good + bad) // 2
+        good, bad = (middle, bad) if holds(middle) else (good, middle)
+    return good
+
+
 class Search:
     """`points` has each run, with its offered rate."""
 
@@ -45,8 +60,6 @@ class Search:
                                      "--seconds", seconds, "--settle", 0.3, "--patience", 60))
 
     def holds(self, step: int, seconds: float) -> bool:
-        if step < 0:
-            raise Failed(f"p99 is above {P99_MILLISECONDS_MAX} ms even at {LOWEST_RATE} messages a second")
         rate = rate_at(step)
         report = self.load(rate, seconds)
         latency, wrong = report["latency_milliseconds"], faults(report)
@@ -62,11 +75,7 @@ class Search:
         good, bad = -1, self.sizes.first_step
         while bad <= self.sizes.last_step and self.holds_briefly(bad):
             good, bad = bad, bad + STEPS
-        bad = min(bad, self.sizes.last_step + 1)
-        while bad - good > 1:
-            middle = (good + bad) // 2
-            good, bad = (middle, bad) if self.holds_briefly(middle) else (good, middle)
-        return good
+        return bisect(good, min(bad, self.sizes.last_step + 1), self.holds_briefly)
 
     def holds_briefly(self, step: int) -> bool:
         """One pause of the machine can fail a short run. So a run whose median is still good is tried again."""
@@ -74,14 +83,20 @@ class Search:
             return True
         return self.points[-1]["p50"] < P99_MILLISECONDS_MAX / 5 and self.holds(step, self.sizes.probe_seconds)
 
+    def holds_steadily(self, step: int) -> bool:
+        return self.holds(step, self.sizes.proof_seconds)
+
     def capacity(self) -> int:
+        """Goes down from the highest rate of the short runs in strides that double, and then bisects."""
         # The first messages pay for loading code and preparing statements.
         self.load(rate_at(self.sizes.first_step), self.sizes.probe_seconds)
-        step = self.highest_short_step()
-        while not self.holds(step, self.sizes.proof_seconds):
-            # One step would not repair a run that has failed by far.
-            step -= 2 if self.points[-1]["p99"] > 4 * P99_MILLISECONDS_MAX else 1
-        return rate_at(step)
+        bad, stride = self.highest_short_step() + 1, 2
+        while bad > 0:
+            step = max(0, bad - stride)
+            if self.holds_steadily(step):
+                return rate_at(bisect(step, bad, self.holds_steadily))
+            bad, stride = step, 2 * stride
+        raise Failed(f"p99 is above {P99_MILLISECONDS_MAX} ms even at {LOWEST_RATE} messages a second")
 
 
 def measure(server: Any, sizes: CapacitySizes) -> dict[str, Any]:
@@ -89,6 +104,19 @@ def measure(server: Any, sizes: CapacitySizes) -> dict[str, Any]:
     search = Search(server, sizes)
     with server.running():
         return {"capacity": search.capacity(), "points": search.points}
+
+
+def proof_of(column: dict[str, Any]) -> dict[str, float]:
+    """The long run at the capacity, in a result of `measure`."""
+    return next(dict(point) for point in reversed(column["points"]) if point["rate"] == column["capacity"])
+
+
+def stalls(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:
+    """The capacity of the embedded store, as a row of scripts/scale. It has no limit: that depends on the machine."""
+    search_sizes = dataclasses.replace(SMALL if sizes.is_small else FULL, proof_seconds=sizes.duration)
+    proof = proof_of(measure(bench.server(StentorDay, search_sizes.clients, ending), search_sizes))
+    yield Figure(f"capacity of the embedded store for {sizes.duration} s, in messages per second", proof["rate"],
+                 0, 0, f"median {proof['p50']:.1f} ms, p99 {proof['p99']:.1f} ms", is_more_better=True)
 
 
 def curve(points: list[dict[str, float]]) -> list[tuple[float, float]]:

@@ -45,8 +45,7 @@ def operations_table(columns: dict[str, dict[str, float]]) -> str:
 
 
 def capacity_table(columns: dict[str, Any]) -> str:
-    """The last point of each column is the run that has proved its capacity."""
-    proofs = [column["points"][-1] for column in columns.values()]
+    proofs = [capacity.proof_of(column) for column in columns.values()]
     return table([
         ["", *columns],
         ["capacity, in messages per second", *(f"{proof['rate']:,}" for proof in proofs)],
@@ -96,6 +95,9 @@ def day_blocks(results: dict[str, Any]) -> Blocks:
         f"slices of {sizes['slice_seconds']} seconds, of a day of {sizes['day_seconds']:,} seconds. For the disk, "
         f"{sizes['disk_users']} users played a whole day. For the memory, {sizes['idle_users']:,} users logged in, and "
         "a tenth as many on another start.")
+    for name, result in servers.items():
+        if (users := result["costs"].get("memory_users", sizes["idle_users"])) != sizes["idle_users"]:
+            conditions += f" For the memory of {name}, the larger number was {users:,}."
     headline = day.markdown({name: servers[name] for name in HEADLINE_SERVERS}, HEADLINES)
     costs = {name: result["costs"] for name, result in servers.items()}
     return {

@@ -1,11 +1,13 @@
 """The run of scripts/benchmarks: the tables of the manual, each with a column for each server."""
 
+import contextlib
 import dataclasses
 import json
 import os
 import platform
 import re
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -32,10 +34,11 @@ SMALL_DAY = dataclasses.replace(day_sizes.QUICK, users=11, slice_seconds=2, hist
 class Benchmark:
     """Measures what its file lacks, and saves the file after each column."""
 
-    def __init__(self, bench: Bench, file: Path, is_small: bool) -> None:
+    def __init__(self, bench: Bench, file: Path, is_small: bool, idle_users: int | None) -> None:
         self.bench, self.file, self.is_small = bench, file, is_small
         self.site = Site(bench.folder, bench.certificate, bench.options())
         self.day_sizes = SMALL_DAY if is_small else day_sizes.FULL
+        self.memory_sizes = dataclasses.replace(self.day_sizes, idle_users=idle_users or self.day_sizes.idle_users)
         self.failed: list[str] = []
         self.results: dict[str, Any] = {
             "build": bench.build(), "is_small": is_small, "machine": machine(), "postgres": postgres_version(),
@@ -53,27 +56,40 @@ class Benchmark:
     def measure(self, tables: list[str], kinds: list[Any], previous: Path | None) -> None:
         COMPARE["install"]([package for kind in kinds for package in kind.packages])
         for table in tables:
-            columns = {kind.name: (kind, self.site) for kind in kinds if table != "family" or kind is StentorDay}
-            if table == "capacity" and previous:
-                site = dataclasses.replace(self.site, options=self.bench.options(self.bench.copy(previous)))
-                columns[f"{run(previous, '--version').strip().capitalize()}, earlier build"] = StentorDay, site
+            columns = self.columns(table, kinds, previous)
             missing = [name for name in columns if name not in self.results[table]]
-            # All servers play the day together.
-            for name in missing[:1] if table == "cpu" else missing:
-                say(table if table == "cpu" else f"{table}: {name}")
-                try:
-                    if table == "cpu":
-                        self.results[table] = day_cpu.measure(self.site, kinds, self.day_sizes)
-                    else:
-                        self.results[table][name] = self.column(table, *columns[name])
-                except FAILURES as failure:
-                    say(f"FAILED: {failure}")
-                    self.failed.append(f"{table}: {name}")
-                self.file.write_text(json.dumps(self.results, indent=1) + "\n")
+            if table == "cpu" and missing:
+                # All servers play the day together.
+                with self.step(table):
+                    self.results[table] = day_cpu.measure(self.site, kinds, self.day_sizes)
+                continue
+            for name in missing:
+                with self.step(f"{table}: {name}"):
+                    self.results[table][name] = self.column(table, *columns[name])
+
+    def columns(self, table: str, kinds: list[Any], previous: Path | None) -> dict[str, tuple[Any, Site]]:
+        columns = {kind.name: (kind, self.site) for kind in kinds if table != "family" or kind is StentorDay}
+        if table == "capacity" and previous:
+            site = dataclasses.replace(self.site, options=self.bench.options(self.bench.copy(previous)))
+            columns[f"{run(previous, '--version').strip().capitalize()}, earlier build"] = StentorDay, site
+        return columns
+
+    @contextlib.contextmanager
+    def step(self, title: str) -> Iterator[None]:
+        """Saves the results afterwards. A failure does not end the run."""
+        say(title)
+        try:
+            yield
+        except FAILURES as failure:
+            say(f"FAILED: {failure}")
+            self.failed.append(title)
+        self.file.write_text(json.dumps(self.results, indent=1) + "\n")
 
     def column(self, table: str, kind: Any, site: Site) -> dict[str, Any]:
-        if table in BYTE_TABLES:
-            return dict((day_disk if table == "disk" else day_memory).measure(site, kind, self.day_sizes))
+        if table == "disk":
+            return dict(day_disk.measure(site, kind, self.day_sizes))
+        if table == "memory":
+            return dict(day_memory.measure(site, kind, self.memory_sizes))
         if table == "family":
             return family.measure(site, 1 if self.is_small else family.HISTORY_DAYS)
         if table == "operations":
