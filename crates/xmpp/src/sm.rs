@@ -142,6 +142,11 @@ impl<T> UnackedQueue<T> {
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &T> {
         self.items.iter().map(|(item, _)| item)
     }
+
+    /// The unacknowledged items, to be changed in place. Each still counts with the size with which it was pushed.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.items.iter_mut().map(|(item, _)| item)
+    }
 }
 
 impl<T> IntoIterator for UnackedQueue<T> {

@@ -282,6 +282,9 @@ impl Entity for User {
         self.delivery.flush_bounces(effects);
         self.record_notified(now, effects);
         self.emit(now, AccountFact::Retiring, effects);
+        for resource in self.resources.iter_mut() {
+            resource.stamp_delayed(now);
+        }
         self.store_suspended(now, effects);
         self.write_settled(now, effects);
         self.record_idle_if_quiet(effects);

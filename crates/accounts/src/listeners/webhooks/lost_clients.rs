@@ -16,8 +16,9 @@ use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
 use stentor_entity_core::room_model::is_subject;
+use stentor_entity_core::stanza::notification_filter::is_room_history;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, StanzaKind, ns};
+use stentor_xmpp::{FullJid, Jid, MessageType, Stanza, StanzaKind};
 
 /// The name of the record, in the collection `state`.
 pub(super) const POSITIONS_RECORD: &str = "room-positions";
@@ -61,7 +62,8 @@ fn positions_of(client: &Resource) -> Vec<RoomPosition> {
     // The messages for a stream without a connection have had their events.
     if client.session.is_some() {
         for pending in client.management.iter().flat_map(|management| management.queue.iter()) {
-            let is_live = || Stanza::from_bytes(&pending.bytes).is_some_and(|message| !is_delayed(&message));
+            let is_live =
+                || Stanza::from_bytes(&pending.bytes).is_some_and(|message| !is_room_history(&message));
             if let Some((room, id)) = RoomCursors::position_in(&pending.bytes)
                 && !first_unacknowledged.contains_key(room)
                 && is_live()
@@ -83,17 +85,13 @@ fn positions_of(client: &Resource) -> Vec<RoomPosition> {
     positions.collect()
 }
 
-fn is_delayed(message: &Stanza) -> bool {
-    message.has_child("delay", ns::DELAY)
-}
-
 impl AccountWebhooksView<'_> {
     /// Starts to store positions if this stanza ends the response to a join request, or is a first live message.
     pub(super) fn track_room_message(&mut self, stanza: &Stanza) {
         let is_from_room =
             stanza.kind() == StanzaKind::Message && stanza.message_type() == MessageType::Groupchat;
         if is_from_room
-            && (is_subject(stanza) || !self.out.is_timer_set(0) && !is_delayed(stanza))
+            && (is_subject(stanza) || !self.out.is_timer_set(0) && !is_room_history(stanza))
             && stanza.from().is_some_and(|from| self.hosts().is_room_service(from.domain()))
         {
             self.store_positions();

@@ -285,7 +285,7 @@ impl User {
                     self.bounce_request(&unacked_stanza.bytes, effects);
                     let empty = Stanza::message(MessageType::Headline).with_from(&self.jid).with_to(&jid);
                     let source = entry.map_or(StanzaSource::Transient, StanzaSource::Log);
-                    unacked_stanza = UnackedStanza { bytes: empty.to_bytes(), source };
+                    unacked_stanza = UnackedStanza { bytes: empty.to_bytes(), source, ..unacked_stanza };
                 }
                 let size = unacked_stanza.bytes.len();
                 left.push(unacked_stanza, size);

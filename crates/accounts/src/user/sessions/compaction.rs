@@ -102,6 +102,7 @@ mod tests {
             (true, carbon("<body>hi</body>")),
         ];
         let unacked_stanza = |(_, text): &(bool, String)| UnackedStanza {
+            queued_at: 0,
             bytes: text.clone().into(),
             source: StanzaSource::Transient,
         };

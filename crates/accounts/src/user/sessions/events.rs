@@ -138,6 +138,7 @@ impl User {
         }
         resource.attach(session, attachment);
         resource.wake_up();
+        resource.stamp_delayed(now);
         resource.peer = peer;
         self.settle_sources(settled);
         self.confirm_read(index);

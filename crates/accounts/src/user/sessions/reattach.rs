@@ -291,7 +291,7 @@ impl User {
                 management.recorded = ended_stream.recorded;
                 management.superseded_by = ended_stream.superseded_by;
             }
-            management.queue = self.restore_queue(handover.acknowledged, handover.unacknowledged);
+            management.queue = self.restore_queue(now, handover.acknowledged, handover.unacknowledged);
             // Stanzas that were handled according to the store must not be handled again: `h` never decreases.
             resource.handled = resource.handled.max(managed.unmanaged + management.durable);
             resource.management = Some(Box::new(management));
@@ -330,6 +330,7 @@ impl User {
     /// another client. It still counts as a log entry.
     pub(crate) fn restore_queue(
         &mut self,
+        now: Now,
         start: StanzaCounter,
         copies: Vec<OutboundCopy>,
     ) -> UnackedQueue<UnackedStanza> {
@@ -344,7 +345,7 @@ impl User {
                 None => StanzaSource::Transient,
             };
             let size = bytes.len();
-            queue.push(UnackedStanza { bytes, source }, size);
+            queue.push(UnackedStanza { bytes, source, queued_at: now.monotonic }, size);
         }
         queue
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use core::net::IpAddr;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use stentor_engine::{Effects, LogId, ResourceProperties, RoomCursors, SessionKey, StreamId, ToSession};
+use stentor_engine::{Effects, LogId, Now, ResourceProperties, RoomCursors, SessionKey, StreamId, ToSession};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::state::ListenerStates;
 use stentor_entity_core::state::lazy_box::LazyBox;
@@ -274,7 +274,8 @@ impl Resource {
             source.mark_delivered();
         }
         if let Some(management) = &mut self.management {
-            management.queue.push(UnackedStanza { bytes: bytes.clone(), source }, bytes.len());
+            let stanza = UnackedStanza { bytes: bytes.clone(), source, queued_at: effects.now() };
+            management.queue.push(stanza, bytes.len());
         }
         if let Some(session) = self.session {
             self.sent += 1;
@@ -286,6 +287,15 @@ impl Resource {
                 .send_to_session(session, ToSession::Outbound { attachment, stanza: bytes, entry, waiting });
         }
         is_settled
+    }
+
+    /// Adds the time to the messages that have waited long. It is called before the queue is sent again, and before it
+    /// passes to the next user, which does not learn when its stanzas were queued.
+    pub(crate) fn stamp_delayed(&mut self, now: Now) {
+        let Some(management) = &mut self.management else { return };
+        for stanza in management.queue.iter_mut() {
+            stanza.stamp_if_delayed(now, self.jid.domain());
+        }
     }
 
     /// The session has passed on this many stanzas of the attachment.

@@ -98,7 +98,7 @@ impl User {
         let copies = suspended.unacknowledged.into_iter();
         let copies =
             copies.map(|(stanza, entry)| OutboundCopy { stanza: stanza.into(), entry: entry.map(LogId) });
-        management.queue = self.restore_queue(StanzaCounter(suspended.acknowledged), copies.collect());
+        management.queue = self.restore_queue(now, StanzaCounter(suspended.acknowledged), copies.collect());
         resource.management = Some(Box::new(management));
         self.resources.push(resource);
         self.restore_remote_occupants(now, true, effects);

@@ -3,16 +3,39 @@
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use stentor_engine::{LogId, OutboundCopy};
+use stentor_engine::{LogId, Now, OutboundCopy};
+use stentor_entity_core::stanza::xep_0203_delay;
+use stentor_xmpp::Stanza;
+
+/// Milliseconds after which a waiting message counts as delayed. A push wakes an app sooner, so the call that has woken
+/// it does not look like an old one.
+const DELAYED_AFTER: u64 = 30_000;
 
 /// A stanza that was sent and is not acknowledged.
 #[derive(Clone, Debug)]
 pub(crate) struct UnackedStanza {
     pub bytes: Bytes,
     pub source: StanzaSource,
+    /// When this user queued it, on the monotonic clock.
+    pub queued_at: u64,
 }
 
 impl UnackedStanza {
+    /// Adds the time to a message that has waited long (XEP-0203).
+    pub(super) fn stamp_if_delayed(&mut self, now: Now, domain: &str) {
+        let age = now.monotonic.saturating_sub(self.queued_at);
+        if age < DELAYED_AFTER || !self.bytes.starts_with(b"<message") {
+            return;
+        }
+        let Some(mut message) = Stanza::from_bytes(&self.bytes) else { return };
+        // An archive result or a late carbon copy has its delay inside the wrapper.
+        if message.children().any(|child| child.bytes.contains("<delay ")) {
+            return;
+        }
+        xep_0203_delay::stamp(&mut message, domain, now.unix.saturating_sub(age));
+        self.bytes = message.to_bytes();
+    }
+
     /// The copy that a session keeps.
     pub(crate) fn copy(&self) -> OutboundCopy {
         OutboundCopy { stanza: self.bytes.clone(), entry: self.source.entry() }

@@ -6,7 +6,8 @@ use aes_gcm::{Aes128Gcm, KeyInit};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_entity_core::stanza::xep_0203_delay::parse_timestamp;
 use stentor_scenarios::Scenario;
 use stentor_xml::{Element, ElementRef};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
@@ -59,6 +60,8 @@ pub(super) struct Phone {
     pub alerts: Vec<String>,
     /// The messages of others that were added to the chats since the last check.
     pub unread: Vec<String>,
+    /// The time that the app shows beside each text, in milliseconds since 1970 UTC.
+    pub shown_times: BTreeMap<String, u64>,
 }
 
 /// The message that an archive result or a carbon copy contains.
@@ -66,6 +69,13 @@ fn forwarded_message(wrapper: &Element) -> Option<Stanza> {
     let mut xml = String::new();
     wrapper.child("forwarded", ns::FORWARD)?.child("message", ns::CLIENT)?.write_to(ns::CLIENT, &mut xml);
     Stanza::parse(&xml).ok()
+}
+
+/// The time in the stanza's delay, or in that of the message which it forwards.
+fn delay_time(stanza: &Stanza) -> Option<u64> {
+    let (_, stamp) = stanza.children().find_map(|child| child.bytes.split_once(" stamp='"))?;
+    let (time, _) = parse_timestamp(stamp.split('\'').next()?)?;
+    Some(time)
 }
 
 fn decrypt(encrypted: ElementRef<'_>) -> Value {
@@ -92,6 +102,7 @@ impl Phone {
             ringing: None,
             alerts: Vec::new(),
             unread: Vec::new(),
+            shown_times: BTreeMap::new(),
         }
     }
 
@@ -325,21 +336,22 @@ impl Phone {
     }
 
     fn handles_stanza(&mut self, scenario: &mut Scenario, stanza: &Stanza) {
+        let time = delay_time(stanza).unwrap_or(scenario.now.unix);
         if stanza.is_request() {
             self.sends(scenario, std::str::from_utf8(&stanza.result_reply(None).to_bytes()).unwrap());
         } else if stanza.id() == Some("form") {
             self.fills_in_form(scenario, stanza);
         } else if let Some(result) = stanza.child("result", ns::ARCHIVE) {
-            self.handles_message(&forwarded_message(&result).unwrap(), result.attribute("id"));
+            self.handles_message(&forwarded_message(&result).unwrap(), result.attribute("id"), time);
         } else {
             let copy = stanza.child("sent", ns::CARBONS).or_else(|| stanza.child("received", ns::CARBONS));
             let message = copy.and_then(|copy| forwarded_message(&copy)).unwrap_or_else(|| stanza.clone());
             let id = message.child("stanza-id", ns::STANZA_IDS);
-            self.handles_message(&message, id.as_ref().and_then(|id| id.attribute("id")));
+            self.handles_message(&message, id.as_ref().and_then(|id| id.attribute("id")), time);
         }
     }
 
-    fn handles_message(&mut self, message: &Stanza, archive_id: Option<&str>) {
+    fn handles_message(&mut self, message: &Stanza, archive_id: Option<&str>, time: u64) {
         if archive_id.is_some_and(|id| !self.known_ids.insert(id.to_owned())) {
             return;
         }
@@ -347,6 +359,7 @@ impl Phone {
             self.handles_call(&message.element(action));
         }
         let Some(text) = self.app.shown_text(message) else { return };
+        self.shown_times.insert(text.clone(), time);
         let chat = message.from().map_or(BEN, Jid::bare);
         let is_in_room = message.message_type() == MessageType::Groupchat;
         if chat == BEN || (is_in_room && message.from().and_then(Jid::resource) == Some("ben")) {

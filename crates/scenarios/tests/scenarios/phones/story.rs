@@ -13,7 +13,8 @@ use stentor_xmpp::ns;
 
 const BOARD: &str = "board@rooms.a.example";
 const MEMBERS_ONLY: &str = "muc#roomconfig_membersonly";
-const DAY: u64 = 24 * 3_600;
+const HOUR: u64 = 3_600;
+const DAY: u64 = 24 * HOUR;
 /// Seconds after which the other server responds during a long wait. After a minute, it would count as unreachable.
 const RESPONSE_TIME: u64 = 50;
 
@@ -56,6 +57,7 @@ fn weeks_with(app: App) {
     mutes_a_room(&mut world);
     gets_calls(&mut world);
     adds_a_tablet(&mut world);
+    leaves_the_phone_off_overnight(&mut world);
     loses_the_tablet(&mut world);
     gets_disabled_and_enabled(&mut world);
     stays_away_for_a_month(&mut world);
@@ -174,6 +176,24 @@ fn adds_a_tablet(world: &mut World) {
     for index in 0..2 {
         world.expect_unread("two devices", index, &["Two devices", "Tea"]);
     }
+}
+
+fn leaves_the_phone_off_overnight(world: &mut World) {
+    world.phones[0].switches_off(&mut world.scenario);
+    let evening = world.scenario.now.unix;
+    world.ann_writes("Good night");
+    world.ann_says(FAMILY, "Lights out");
+    world.expect_alerts("phone is off", &[&[], &["Good night", "Lights out"]]);
+    let answered = world.scenario.now.unix;
+    world.uses(1, |tablet, scenario| {
+        tablet.sends(scenario, &format!("<message to='{ANN}' type='chat'><body>Sleep well</body></message>"));
+    });
+    world.waits(8 * HOUR, RESPONSE_TIME);
+    for index in 0..2 {
+        world.expect_unread("morning", index, &["Good night", "Lights out"]);
+    }
+    world.expect_time("morning", &["Good night", "Lights out"], evening);
+    world.expect_time("morning, own message", &["Sleep well"], answered);
 }
 
 /// Ben logs in again on his phone, and is then reached as before. The stolen tablet stays silent.

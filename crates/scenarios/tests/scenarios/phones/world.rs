@@ -190,6 +190,16 @@ impl World {
         }
     }
 
+    /// Checks the time that Ben's first phone shows beside these texts.
+    pub(super) fn expect_time(&mut self, step: &str, texts: &[&str], expected: u64) {
+        for text in texts {
+            let got = self.phones[0].shown_times.get(*text);
+            if got != Some(&expected) {
+                self.failures.push(format!("{step}: the time of {text:?} is {got:?}, not {expected}"));
+            }
+        }
+    }
+
     /// Ends the story, and fails if a step has.
     #[track_caller]
     pub(super) fn ends(self) {

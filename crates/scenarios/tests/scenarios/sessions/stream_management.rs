@@ -2,6 +2,7 @@
 
 use stentor_engine::EntityCommand;
 use stentor_entity_core::UserLimits;
+use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_scenarios::Scenario;
 
 const A: &str = "alice@a.example/x";
@@ -304,6 +305,26 @@ fn lost_stanza_is_not_counted_as_handled() {
     scenario.sends(A, &message("bob@b.example", "2"));
     scenario.assert_received(A, &[]);
     assert_eq!(bodies(&mut scenario, B), ["2"]);
+}
+
+#[test]
+fn waiting_message_keeps_its_time_through_a_planned_restart() {
+    let mut scenario = new_scenario();
+    let sent_at = timestamp(scenario.now.unix);
+    scenario.sends(B, &message("alice@a.example", "1"));
+    scenario.loses_connection(A);
+    scenario.advance_time(40);
+    scenario.restarts_as_planned();
+    // Each resumption sends it again, with the same single delay.
+    for _ in 0..2 {
+        scenario.take(A);
+        scenario.advance_time(40);
+        scenario.resumes(A, 0);
+        let got = scenario.take(A).concat();
+        assert_eq!(got.matches("<delay ").count(), 1, "{got}");
+        assert!(got.contains(&format!("from='a.example' stamp='{sent_at}'")), "{got}");
+        scenario.loses_connection(A);
+    }
 }
 
 /// A single server that stops normally keeps its streams for the next process. Clients notice only a lost connection.
