@@ -63,6 +63,7 @@ const SETTINGS: &[(&str, &str, RoomSettingKind)] = &[
     ("readonly", "Closed (nobody can write)", RoomSettingKind::Flag),
     ("silentchanges", "Members get no notice when they are added or removed", RoomSettingKind::Flag),
     ("fixednicknames", "People cannot choose their nicknames", RoomSettingKind::Flag),
+    ("postnickname", "Nickname reserved for posts through the API", RoomSettingKind::Text),
     ("findnickname", "A nickname that is taken is replaced by a similar one", RoomSettingKind::Flag),
     ("avatarpresence", "The room's picture is also announced by presence", RoomSettingKind::Flag),
 ];

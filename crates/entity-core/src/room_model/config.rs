@@ -6,7 +6,7 @@ use crate::stanza::xep_0004_forms::{FormField, SubmittedForm, parse_bool};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use stentor_engine::{FormatLevel, LevelTooLowError};
-use stentor_xmpp::{StanzaCondition, StanzaError};
+use stentor_xmpp::{StanzaCondition, StanzaError, nickname_comparison_key};
 use subtle::ConstantTimeEq;
 
 /// Occupants of a room that has no limit of its own.
@@ -119,6 +119,9 @@ pub struct RoomConfig {
     /// True if people cannot choose their nicknames.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_fixed_nicknames: bool,
+    /// The nickname that is reserved for a backend's posts. It may be empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub post_nickname: String,
 }
 
 impl Default for RoomConfig {
@@ -156,6 +159,7 @@ impl Default for RoomConfig {
             is_read_only: false,
             has_silent_changes: false,
             has_fixed_nicknames: false,
+            post_nickname: String::new(),
         }
     }
 }
@@ -289,6 +293,11 @@ const FIELDS: &[(&str, &str, FieldAccessor)] = &[
         "{urn:stentor:room-config:0}fixednicknames",
         "People cannot choose their nicknames",
         FieldAccessor::Flag(|config| &mut config.has_fixed_nicknames),
+    ),
+    (
+        "{urn:stentor:room-config:0}postnickname",
+        "Nickname reserved for posts through the API",
+        FieldAccessor::Text(|config| &mut config.post_nickname),
     ),
     (
         "muc#roomconfig_pubsub",
@@ -504,7 +513,16 @@ impl RoomConfig {
                 "each of the settings hidehistory, readonly, silentchanges and fixednicknames",
             )?;
         }
+        if !self.post_nickname.is_empty() {
+            level.require(FormatLevel::NEWEST, "the setting postnickname")?;
+        }
         Ok(())
+    }
+
+    /// True if this nickname looks like the one that is reserved for a backend's posts.
+    pub fn is_post_nickname(&self, nick: &str) -> bool {
+        !self.post_nickname.is_empty()
+            && nickname_comparison_key(nick) == nickname_comparison_key(&self.post_nickname)
     }
 
     /// Occupants that the room admits. Owners and admins may exceed this (7.2.9).

@@ -25,6 +25,7 @@ pub fn marketplace(mut backend: Backend) {
     only_the_absent_miss_a_message(&backend);
     shop_answers_without_a_client(&backend);
     login_skips_read_messages_after_a_crash(&mut backend);
+    buyer_calls_himself_shop(&backend);
     order_is_closed(&backend);
     buyer_deletes_her_account(&backend);
 }
@@ -154,6 +155,18 @@ fn login_skips_read_messages_after_a_crash(backend: &mut Backend) {
     sam.sees(&["order-1/Olga O.: Please answer", "order-79/Olga O.: Please answer"]);
     assert_eq!(sam.chats().len(), ORDERS + 1);
     sam.closes();
+}
+
+fn buyer_calls_himself_shop(backend: &Backend) {
+    let order = room("order-max");
+    backend.call("user.add", json!({ "jid": account("max") }));
+    backend.call("profile.change", json!({ "jid": account("max"), "name": "SHOP" }));
+    let declaration = json!({ "room": order, "postnickname": "Shop", "members": [account("max")] });
+    assert_eq!(backend.set_room(declaration), ["max member SHOP 2"]);
+    let mut max = backend.log_in("max");
+    backend.call("room.post", json!({ "room": order, "nickname": "Shop", "text": "Please pay" }));
+    max.sees(&["order-max/Shop: Please pay"]);
+    max.closes();
 }
 
 fn order_is_closed(backend: &Backend) {

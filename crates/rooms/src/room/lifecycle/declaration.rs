@@ -169,9 +169,11 @@ impl Room {
         for (user, person) in people {
             let is_taken = |nick: &str| {
                 assigned.contains(&key(nick))
+                    || config.is_post_nickname(nick)
                     || self.is_nick_taken(nick, &user) && !freed.contains(&key(nick))
             };
             let reserved = self.affiliations.get(&user).and_then(|record| record.nick.clone());
+            let reserved = reserved.filter(|nick| !config.is_post_nickname(nick));
             let default = person.default_nick.as_deref().and_then(|nick| self.prepare_nick(nick));
             let nick = match &person.nick {
                 Some(declared) => {

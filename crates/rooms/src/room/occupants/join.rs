@@ -433,11 +433,17 @@ impl Room {
         }
     }
 
-    /// True if somebody else has this nickname: an occupant, a subscriber, or a member who has reserved it.
+    /// True if somebody else has this nickname: an occupant, a subscriber, a member who has reserved it, or the room
+    /// itself, which is the author of a backend's posts. Whoever had it before the room did is not locked out.
     pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
+        let holder = self
+            .subscribers()
+            .find_by_nick(nick)
+            .or_else(|| self.affiliations.nick_owner(nick))
+            .or_else(|| self.config.is_post_nickname(nick).then_some(&self.jid));
         self.occupants.is_nick_taken(nick, user)
             || self.affiliations.is_reserved(nick, user)
-            || self.subscribers().find_by_nick(nick).is_some_and(|holder| holder != user)
+            || holder.is_some_and(|holder| holder != user)
     }
 
     /// An occupant changes their presence (7.7).

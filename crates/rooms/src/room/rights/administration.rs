@@ -265,7 +265,8 @@ impl Room {
                     Some("") => None,
                     Some(nick) => {
                         let nick = self.prepare_nick(nick).ok_or(StanzaCondition::BadRequest)?;
-                        if self.affiliations.is_reserved(&nick, &user) {
+                        if self.affiliations.is_reserved(&nick, &user) || self.config.is_post_nickname(&nick)
+                        {
                             return Err(StanzaCondition::Conflict.into());
                         }
                         Some(nick)

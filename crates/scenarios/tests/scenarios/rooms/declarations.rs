@@ -144,6 +144,30 @@ fn member_cannot_write_under_another_name() {
 }
 
 #[test]
+fn nickname_for_posts_is_reserved() {
+    let mut declared = declaration(&[CAROL], &[("fixednicknames", "0")]);
+    declared.people[0].default_nick = Some("shop".to_owned());
+    let mut scenario = chat(&[]);
+    scenario.come_online(&[C]);
+    declares(&mut scenario, R, &declared);
+    declares(&mut scenario, R, &declaration(&[], &[("postnickname", "Shop")]));
+    let can_join_as_shop = |scenario: &mut Scenario| {
+        scenario.clear();
+        scenario.sends(C, &join("shop"));
+        let is_refused = scenario.take(C).concat().contains("<conflict");
+        scenario.sends(C, &format!("<presence to='{R}/shop' type='unavailable'/>"));
+        !is_refused
+    };
+    assert!(can_join_as_shop(&mut scenario), "she keeps it until she is declared again");
+
+    declares(&mut scenario, R, &declared);
+    assert_eq!(describe(&mut scenario, R, CAROL).1, "shop 2");
+    assert!(!can_join_as_shop(&mut scenario));
+    declared.people[0].nick = Some("Shop".to_owned());
+    assert!(request(&mut scenario, R, declared.to_iq()).is_error());
+}
+
+#[test]
 fn refused_declaration_changes_nothing() {
     let mut scenario = chat(&[]);
     let mut declared = declaration(&[CAROL, "dave@a.example"], &[("readonly", "1")]);
