@@ -120,5 +120,8 @@ def stalls(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator
 
 
 def curve(points: list[dict[str, float]]) -> list[tuple[float, float]]:
-    """The p99 at each offered rate, from its last run."""
-    return sorted({point["rate"]: point["p99"] for point in points}.items())
+    """The p99 at each offered rate, from its last run. Near the limit, short runs look too good, and are left out."""
+    longest = max(point["seconds"] for point in points)
+    long_runs = {point["rate"]: point["p99"] for point in points if point["seconds"] == longest}
+    short_runs = {point["rate"]: point["p99"] for point in points if point["rate"] < min(long_runs)}
+    return sorted((short_runs | long_runs).items())

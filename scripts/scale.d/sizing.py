@@ -18,8 +18,9 @@ ARCHIVE_DAYS = {"30 days": 30, "a year": 365, "five years": 5 * 365}
 ASSUMED = [
     ["users who are active on a day, and who have both devices connected in its busiest hour", "all"],
     ["the busiest hour, compared with the average", f"{PEAK} times"],
-    ["the share of cores and memory that is in use; in a cluster, after one member has failed", f"{USED * 100:.0f} %"],
-    ["memory for the operating system; for the server at least", f"{SYSTEM_BYTES >> 20} MiB; {CAP_BYTES >> 20} MiB"],
+    ["the share of cores and memory that is in use (in a cluster: with one member down)", f"{USED * 100:.0f} %"],
+    ["memory for the operating system", f"{SYSTEM_BYTES >> 20} MiB"],
+    ["minimum memory for Stentor", f"{CAP_BYTES >> 20} MiB"],
     ["disk, compared with the compacted data", f"{DISK_RESERVE} times"],
 ]
 
