@@ -185,6 +185,14 @@ mod tests {
         }
     }
 
+    /// schemars numbers the second type of a name. That may be the released one, whose name generated clients use.
+    #[test]
+    fn no_two_types_have_the_same_schema_name() {
+        for name in description()["components"]["schemas"].as_object().unwrap().keys() {
+            assert!(!name.ends_with(char::is_numeric), "{name}");
+        }
+    }
+
     /// After a deliberate change, write the page by `STENTOR_BLESS=1 cargo test -p stentor-admin reference`.
     #[test]
     fn reference_lists_each_operation() {

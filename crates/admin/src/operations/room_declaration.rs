@@ -10,7 +10,7 @@ use stentor_entity_core::protocol::declarations::{DeclaredPerson, RoomDeclaratio
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
 
-use super::room_members::{MemberState, settled_members};
+use super::room_members::{RoomMemberState, settled_members};
 use super::room_settings::{
     AFFILIATION_SETTINGS, SettingAssignment, changes, check_setting_names, check_setting_values,
 };
@@ -73,7 +73,7 @@ pub struct DeclaredRoom {
     /// True if the room did not exist before.
     pub created: bool,
     /// The named owners, admins and members, in this order.
-    pub members: Vec<MemberState>,
+    pub members: Vec<RoomMemberState>,
 }
 
 impl Set {
@@ -159,7 +159,7 @@ impl Operation for Set {
 
     fn format_output(&self, room: &DeclaredRoom) -> Vec<String> {
         let mut lines = vec![if room.created { "the room is created" } else { "the room is set" }.to_owned()];
-        let row = |member: &MemberState| {
+        let row = |member: &RoomMemberState| {
             let subscribed = if member.subscribed { "yes" } else { "no" };
             vec![
                 member.jid.clone(),
@@ -172,7 +172,7 @@ impl Operation for Set {
             let rows: Vec<_> = room.members.iter().map(row).collect();
             lines.extend(table(&["PERSON", "AFFILIATION", "NICKNAME", "SUBSCRIBED"], &rows));
         }
-        lines.extend(room.members.iter().filter_map(MemberState::warning));
+        lines.extend(room.members.iter().filter_map(RoomMemberState::warning));
         lines
     }
 }

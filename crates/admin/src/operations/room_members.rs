@@ -16,7 +16,7 @@ use crate::{AdminContext, ControlError, OperationResult};
 
 /// A person's state in a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct MemberState {
+pub struct RoomMemberState {
     /// The person's address.
     pub jid: String,
     /// The person's affiliation.
@@ -77,14 +77,14 @@ impl UnsubscribedReason {
     }
 }
 
-impl MemberState {
+impl RoomMemberState {
     /// The sentence for a member who should be subscribed, and is not.
     pub(super) fn warning(&self) -> Option<String> {
         Some(format!("{} is not subscribed: {}", self.jid, self.reason?.description()))
     }
 }
 
-impl From<MemberDescription> for MemberState {
+impl From<MemberDescription> for RoomMemberState {
     fn from(member: MemberDescription) -> Self {
         Self {
             jid: member.jid,
@@ -102,7 +102,7 @@ pub(super) async fn settled_members(
     context: &AdminContext,
     room: &BareJid,
     people: Vec<String>,
-) -> OperationResult<Vec<MemberState>> {
+) -> OperationResult<Vec<RoomMemberState>> {
     if context.hosts().level < FormatLevel::NEWEST || people.is_empty() {
         return Ok(Vec::new());
     }
@@ -121,7 +121,7 @@ pub(super) async fn settled_members(
         let members =
             described.ok_or_else(|| ControlError::unexpected("the room did not describe its members"))?.all;
         if !members.iter().any(is_open) || start.elapsed() >= SUBSCRIPTION_WAIT {
-            return Ok(members.into_iter().map(MemberState::from).collect());
+            return Ok(members.into_iter().map(RoomMemberState::from).collect());
         }
         tokio::time::sleep(pause).await;
         pause = (2 * pause).min(SUBSCRIPTION_POLL_INTERVAL_MAX);

@@ -14,7 +14,7 @@ use stentor_engine::{EntityKey, StoreQuery};
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
-use super::room_members::{MemberState, settled_members};
+use super::room_members::{RoomMemberState, settled_members};
 use super::room_settings::{
     SettingAssignment, changes, check_setting_names, check_setting_values, configuration, settings,
 };
@@ -379,7 +379,7 @@ impl Operation for Affiliate {
             return Ok(done);
         }
         let members = settled_members(context, &self.room, vec![self.person.to_string()]).await?;
-        Ok(Done { warnings: members.iter().filter_map(MemberState::warning).collect(), ..done })
+        Ok(Done { warnings: members.iter().filter_map(RoomMemberState::warning).collect(), ..done })
     }
 
     fn format_output(&self, done: &Done) -> Vec<String> {
