@@ -9,7 +9,7 @@ import time
 import tomllib
 import urllib.parse
 
-from trial import DEADLINE, ROOT, Trial, free_ports, opener, run, wait_for
+from trial import DEADLINE, PROGRAM, ROOT, Trial, free_ports, opener, run, wait_for
 
 FILES = ROOT / "packaging/monitoring"
 # Prometheus needs about eight seconds until it has seen all members, and the watch begins only then.
@@ -23,11 +23,32 @@ NEVER = {"StentorNotMonitored", "StentorCertificateExpiring", "StentorDataUnread
 VARIABLES = {"$job": "stentor", "$instance": ".*", "$__rate_interval": "10s"}
 
 
+def start_server_with_backups(trial):
+    """A cluster has no scheduled backups, so their metrics come from a single server. Returns its scrape job."""
+    folder, [port] = trial.folder / "single", free_ports(1)
+    run(PROGRAM, "init", "--folder", folder, "one.test")
+    (folder / "stentor.toml").write_text(f"""
+        host = [{{ domain = "one.test" }}]
+        listen = {{ c2s = ["127.0.0.1:0"], c2s_tls = [] }}
+        web.listen = []
+        federation.enabled = false
+        http.listen = ["127.0.0.1:{port}"]
+        backups.folder = "backups"
+    """)
+    trial.start("single", PROGRAM, "--config", folder / "stentor.toml", "serve")
+    return {
+        "job_name": "backups",
+        "static_configs": [{"targets": [f"127.0.0.1:{port}"]}],
+        "metric_relabel_configs": [{"source_labels": ["__name__"], "regex": "stentor_backup_.*", "action": "keep"}],
+    }
+
+
 class Watch:
     """A Prometheus, and the chaos run that it watches."""
 
     def __init__(self, trial):
         folder = trial.folder
+        backups_job = start_server_with_backups(trial)
         (folder / "schedule").write_text(SCHEDULE)
         self.chaos = trial.start(
             "chaos", ROOT / "scripts/chaos", "--minutes=0.7", "--clients=12", "--rate=20",
@@ -40,7 +61,7 @@ class Watch:
             # A member whose database hangs needs two seconds to answer.
             "global": {"scrape_interval": "2500ms", "evaluation_interval": "2500ms"},
             "rule_files": [str(FILES / "alerts.yml")],
-            "scrape_configs": [job],
+            "scrape_configs": [job, backups_job],
         }))
         [self.port] = free_ports(1)
         trial.start(
