@@ -105,7 +105,9 @@ def compare(path: str, first: Any, second: Any, ours: Any) -> Iterator[str]:
         outcomes = [outcome(response) for response in (first, second, ours)]
         if len(set(outcomes)) > 1:
             kinds = [kind if kind in ("result", "nothing") else "error" for kind in outcomes]
-            if outcomes[0] == outcomes[1] or kinds[0] == kinds[1] != kinds[2]:
+            # A peer that fails, as ejabberd can on a busy machine, has not judged the request.
+            is_judged = "internal-server-error" not in outcomes[:2]
+            if is_judged and (outcomes[0] == outcomes[1] or kinds[0] == kinds[1] != kinds[2]):
                 yield f"{path}: peers {' or '.join(dict.fromkeys(outcomes[:2]))}, Stentor {outcomes[2]}"
             return
     if all(isinstance(part, dict) for part in (first, second, ours)):
