@@ -123,8 +123,8 @@ def blocks(results: dict[str, Any]) -> Blocks:
         "operations": operations_table(results["operations"]),
     }
     pages["docs/sizing.md"]["family"] = paragraph(
-        f"A server with {proof['users']} users and {proof['history_days']} days of their messages started and handled a "
-        f"simulated day of chats under a memory cap of {proof['cap'] >> 20} MiB, which included the page cache. It "
+        f"A server with {proof['users']} users and {proof['history_days']} days of their messages started and handled "
+        f"a simulated day of chats under a memory cap of {proof['cap'] >> 20} MiB, which included the page cache. It "
         f"lost nothing, and delivered 99 % of the messages within {proof['p99']:.0f} ms. "
         f"Its store took {proof['disk'] / 1e6:,.0f} MB.")
     return pages
