@@ -2,14 +2,17 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
 use stentor_testkit::checked::CheckedServer;
-use stentor_testkit::client::TIMEOUT;
 
 pub(crate) const JULIET: &str = "juliet@example.org";
 pub(crate) const OWN_SITE: &str = "Sec-Fetch-Site: same-origin\r\n";
+
+/// The time after which the console counts as hung. One form can change ten thousand accounts, in unoptimised code.
+pub(crate) const CONSOLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A server with the console, and a public port without TLS.
 pub(crate) struct ConsoleFixture {
@@ -127,7 +130,7 @@ impl ConsoleFixture {
 
 pub(crate) fn exchange(address: SocketAddr, request: &str, headers: &str, form: &str) -> ConsoleResponse {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(CONSOLE_TIMEOUT)).unwrap();
     let kind = "Content-Type: application/x-www-form-urlencoded";
     let head = format!(
         "{request} HTTP/1.1\r\nConnection: close\r\nHost: example.org\r\n{headers}{kind}\r\nContent-Length: {}",

@@ -1,9 +1,10 @@
 //! The console's tasks for people: a new account with its groups, and changes of many accounts in one form.
 
-use stentor_testkit::checked::{PASSWORD, address, scaled_count, wait_for};
+use stentor_testkit::checked::{PASSWORD, address, scaled_count};
 use stentor_testkit::client::{TestClient, send_iq};
+use stentor_testkit::process::poll_until;
 
-use crate::console_client::{ConsoleFixture, JULIET, encoded};
+use crate::console_client::{CONSOLE_TIMEOUT, ConsoleFixture, JULIET, encoded};
 use crate::console_steps::{ConsoleUser, members};
 use crate::domains::{assert_fails, assert_succeeds};
 use crate::providers;
@@ -70,9 +71,12 @@ fn selection_reaches_every_account_that_matches() {
     let admin = ConsoleUser::new(&console, console.log_in_by_link("--domain example.net"));
     assert!(admin.open("do/group.add").contains("Only the first 200 accounts are listed"));
 
-    let search = || admin.open("accounts?q=pupil");
-    wait_for("the index of names", || search().contains("select all that match"));
-    let form = admin.select(&search(), "_all=yes", "Add to a group");
+    let search = || {
+        let page = admin.open("accounts?q=pupil");
+        page.contains("select all that match").then_some(page)
+    };
+    let found = poll_until(CONSOLE_TIMEOUT, search).expect("the index of names");
+    let form = admin.select(&found, "_all=yes", "Add to a group");
     assert!(form.contains(">Old</option>") && form.contains("This form applies to all of them"), "{form}");
     admin.submit(&form, "group=old@example.net");
     assert_eq!(members(&console, "old@example.net").len(), count);
