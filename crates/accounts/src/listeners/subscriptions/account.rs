@@ -321,6 +321,10 @@ impl AccountMucSubView<'_> {
                     subscription.is_over = true;
                     subscription.undecided_after = None;
                     subscription.log.last = last.map_or(subscription.log.position, |last| last.0);
+                    if last.is_none() {
+                        // The log has ended with its room, so no client can catch up.
+                        subscription.log.start = subscription.log.last;
+                    }
                 }
                 self.record_change(name);
                 self.deliver_room(&room, None);
@@ -428,8 +432,8 @@ impl AccountMucSubView<'_> {
         if !self.unsaved.remove(room) {
             return;
         }
+        let is_finished = self.check_finished(room);
         let Some(subscription) = self.all.get(room) else { return };
-        let is_finished = subscription.is_over && !subscription.has_undelivered();
         let record = (!is_finished).then(|| stored::encode(subscription));
         match record {
             _ if self.overflow.is_loaded(room) => self.save_overflow(room, record),

@@ -112,7 +112,29 @@ impl AccountMucSubView<'_> {
         }
         if let Some(after) = wanted {
             self.read_page(room.clone(), log, after, after);
+        } else if !self.unsaved.contains(room.as_str()) && self.check_finished(room.as_str()) {
+            self.mark_unsaved(room.as_str());
+            self.set_timer();
         }
+    }
+
+    /// Returns true if a subscription is over, a client has acknowledged its messages, and each connected client was
+    /// sent them. It brings their cursors up to date.
+    pub(super) fn check_finished(&mut self, room: &str) -> bool {
+        let Some(subscription) = self.all.get(room) else { return false };
+        if !subscription.is_over || subscription.has_undelivered() {
+            return false;
+        }
+        let log = subscription.log;
+        for index in 0..self.clients().len() {
+            let is_connected = self.clients().get(index).is_some_and(|client| client.session.is_some());
+            if is_connected
+                && self.cursor(index, room, false).is_some_and(|cursor| cursor.at < cursor.limit(&log))
+            {
+                return false;
+            }
+        }
+        true
     }
 
     /// The cursor of a client that takes the room's messages. With `is_entering`, its occupant session begins now.

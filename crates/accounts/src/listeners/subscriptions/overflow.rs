@@ -135,8 +135,11 @@ impl AccountMucSubView<'_> {
 
     /// Writes the record of a further subscription. Without one, the subscription is deleted.
     pub(super) fn save_overflow(&mut self, room: &str, record: Option<Vec<u8>>) {
+        // Only the backlog would load an ended subscription again, so that it is deleted.
+        let is_pending =
+            |subscription: &RoomSubscription| subscription.has_undelivered() || subscription.is_over;
         match &record {
-            Some(record) if self.all.get(room).is_some_and(RoomSubscription::has_undelivered) => {
+            Some(record) if self.all.get(room).is_some_and(is_pending) => {
                 self.out.put(BACKLOG, room, record.clone())
             }
             _ => self.out.delete(BACKLOG, room),

@@ -2,6 +2,7 @@
 
 use super::{A, B, C, R, administers, configures, join, said, says};
 use stentor_engine::EntityCommand;
+use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::transfer;
 use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, key, webhook};
@@ -540,4 +541,19 @@ fn role_lists_name_each_subscriber_once() {
     assert_eq!(counts(&mut scenario), [0, 0, 1]);
     scenario.sends(B, &join("bob"));
     assert_eq!(counts(&mut scenario), [0, 0, 1]);
+}
+
+#[test]
+fn ended_subscription_still_serves_the_device_that_is_behind() {
+    let mut scenario = new_scenario();
+    scenario.come_online(&[LAPTOP]);
+    scenario.sends(LAPTOP, &join("bob"));
+    let records = scenario.records(BOB, STATE);
+    let end = format!("<iq type='set' id='q' to='{R}'><unsubscribe xmlns='{NS}'/></iq>");
+    // After such a renewal, the room sends no notice. So the other device needs a read of the log.
+    let stanzas = [end.clone(), request("nick='bob'", &["messages"]), says("bye"), end];
+    scenario.with_slow_queries(|scenario| scenario.sends_together(LAPTOP, &stanzas), |_| {});
+    assert_eq!(texts(&mut scenario, B), "[bye]");
+    scenario.advance_time(2);
+    assert_eq!(scenario.records(BOB, STATE), records - 1, "the subscription is deleted afterwards");
 }
