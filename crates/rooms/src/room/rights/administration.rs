@@ -168,13 +168,13 @@ impl Room {
         // 8.2: first the kicked occupant is notified, then the moderator, then the others.
         let mut kicked = Vec::new();
         for change in &changes {
-            if let MucAdminChange::Role { target, role: OccupantRole::None, reason } = change
-                && let Some(occupant) = self.occupants.remove_all(target.nick(), effects)
-            {
+            let MucAdminChange::Role { target, role: OccupantRole::None, reason } = change else { continue };
+            if let Some(occupant) = self.occupants.remove_all(target.nick(), effects) {
                 let details = kick_details(actor_nick, reason.as_deref());
                 self.send_self_presence(&occupant, &details, effects);
                 kicked.push((occupant, reason.clone()));
             }
+            self.emit_fact(now, RoomFact::Kicked(&target.user), effects);
         }
         self.hosts.send(stanza.result_reply(None), effects);
         for (occupant, reason) in kicked {
@@ -182,9 +182,7 @@ impl Room {
         }
         for change in changes {
             match change {
-                MucAdminChange::Role { target, role: OccupantRole::None, .. } => {
-                    self.emit_fact(now, RoomFact::Kicked(&target.user), effects);
-                }
+                MucAdminChange::Role { role: OccupantRole::None, .. } => {}
                 MucAdminChange::Role { target, role, reason } => {
                     let details = PresenceDetails { reason: reason.as_deref(), ..PresenceDetails::default() };
                     self.set_role(target.nick(), role, &details, effects);
