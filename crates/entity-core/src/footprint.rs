@@ -7,7 +7,7 @@ use crate::node_model::{action_element, address};
 use crate::stanza::rfc_6121_subscriptions::changes_subscription;
 use crate::{Hosts, RouteTarget};
 use stentor_engine::EntityKey;
-use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaKind, ns};
+use stentor_xmpp::{BareJid, IqType, Jid, PresenceType, Stanza, StanzaKind, ns};
 
 /// The namespaces of the requests that a room has finished before it handles its next stanza.
 const IMMEDIATE_AT_ROOMS: &[&str] =
@@ -30,6 +30,10 @@ pub enum Scope {
     Entity(EntityKey),
     /// The client's messages that this room has not confirmed. They are only tracked while its stream waits for them.
     RoomMessages(EntityKey),
+    /// The rooms that the client is in. Its unavailable presence leaves all of them.
+    JoinedRooms,
+    /// The presence that this account has of the client. An approval of its subscription sends presence too.
+    DirectedPresence(BareJid),
     /// A service's lists of its rooms or nodes.
     Directory(BareJid),
     /// Nothing that a request to this server reads or changes.
@@ -94,7 +98,7 @@ impl Footprint {
         };
         match (stanza.kind(), stanza.iq_type()) {
             (StanzaKind::Message, _) => Some(Self::of_message(stanza, recipient, hosts)),
-            (StanzaKind::Presence, _) => Some(Self::of_presence(stanza, recipient)),
+            (StanzaKind::Presence, _) => Some(Self::of_presence(stanza, sender, recipient)),
             (StanzaKind::Iq, IqType::Get | IqType::Set) => Self::of_request(stanza, recipient, hosts),
             (StanzaKind::Iq, IqType::Result | IqType::Error) => None,
         }
@@ -111,7 +115,7 @@ impl Footprint {
         Self::immediate(scope, Access::Message)
     }
 
-    fn of_presence(presence: &Stanza, recipient: Scope) -> Self {
+    fn of_presence(presence: &Stanza, sender: &EntityKey, recipient: Scope) -> Self {
         match recipient {
             _ if changes_subscription(presence.presence_type()) => {
                 Self::immediate(Scope::Roster(presence.to().map(Jid::to_bare)), Access::Write)
@@ -120,6 +124,12 @@ impl Footprint {
                 Self::immediate(recipient, Access::Join)
             }
             Scope::Entity(EntityKey::Room(_)) => Self::immediate(recipient, Access::Write),
+            Scope::Entity(EntityKey::User(account)) if matches!(sender, EntityKey::User(_)) => {
+                Self::immediate(Scope::DirectedPresence(account), Access::Write)
+            }
+            _ if presence.to().is_none() && presence.presence_type() == PresenceType::Unavailable => {
+                Self::immediate(Scope::JoinedRooms, Access::Write)
+            }
             _ => Self::immediate(Scope::Unrelated, Access::Write),
         }
     }
@@ -168,7 +178,8 @@ impl Footprint {
     /// True if the result of either stanza could change, unless this one waits until the `earlier` one is finished.
     pub fn depends_on(&self, earlier: &Self) -> bool {
         use Scope::{
-            Account, Blocklist, Directory, Entity, OfflineMessages, RoomMessages, Roster, Unrelated,
+            Account, Blocklist, DirectedPresence, Directory, Entity, JoinedRooms, OfflineMessages,
+            RoomMessages, Roster, Unrelated,
         };
         if (earlier.access, self.access) == (Access::Read, Access::Read) {
             return false;
@@ -185,11 +196,13 @@ impl Footprint {
             // A message that the client gets in a page of the archive is no longer delivered to it.
             (OfflineMessages, Account(subject)) => subject.as_deref() == Some(ns::ARCHIVE),
             // Later presence can end the delivery.
-            (OfflineMessages, Unrelated) => self.access == Access::Write,
+            (OfflineMessages, DirectedPresence(_) | JoinedRooms | Unrelated) => self.access == Access::Write,
             // The contact's account may respond at once, which changes the roster.
             (Roster(first), Roster(second)) => {
                 self.access == Access::Read || first.is_some() && first == second
             }
+            (Roster(Some(contact)), DirectedPresence(recipient)) => contact == recipient,
+            (Entity(EntityKey::Room(_)), JoinedRooms) => earlier.is_deferred,
             // Accounts and nodes check the sender's subscription.
             (Roster(_), Entity(EntityKey::Node(_))) => true,
             (Entity(EntityKey::User(_) | EntityKey::Node(_)), Roster(_)) => self.access == Access::Write,

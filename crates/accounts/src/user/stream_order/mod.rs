@@ -186,19 +186,12 @@ impl Resource {
 
 impl User {
     /// Returns true if a stanza of the resource at `index` has to wait for one in flight, and makes sure that this ends.
-    fn must_wait(
-        &mut self,
-        now: Now,
-        index: usize,
-        stanza: &Stanza,
-        footprint: &Footprint,
-        effects: &mut Effects,
-    ) -> bool {
+    fn must_wait(&mut self, now: Now, index: usize, footprint: &Footprint, effects: &mut Effects) -> bool {
         let is_blocked = |user: &Self| {
             user.resources.get(index).is_some_and(|resource| resource.in_flight.blocks(footprint))
         };
         if !is_blocked(self) {
-            self.track_messages_before(now, index, stanza, footprint);
+            self.track_messages_before(now, index, footprint);
             if !is_blocked(self) {
                 return false;
             }
@@ -266,7 +259,7 @@ impl User {
             footprint
         };
         match (stanza.kind(), stanza.to()) {
-            (StanzaKind::Presence, None) if stanza.presence_type() == PresenceType::Unavailable => {
+            _ if footprint.scope == Scope::JoinedRooms => {
                 for to in resource.directed.clone().iter().flat_map(|directed| directed.iter()) {
                     if let Some(room @ EntityKey::Room(_)) = self.hosts.entity_of(to) {
                         let leave = Footprint::immediate(Scope::Entity(room), Access::Write);
@@ -274,7 +267,7 @@ impl User {
                     }
                 }
             }
-            _ if footprint.scope == Scope::Unrelated => {}
+            _ if matches!(footprint.scope, Scope::DirectedPresence(_) | Scope::Unrelated) => {}
             (StanzaKind::Presence, Some(to)) => self.track_presence(now, index, to, footprint, effects),
             (StanzaKind::Message, Some(to)) if ends_room_lock => {
                 self.track_presence(now, index, to, footprint, effects)
@@ -299,8 +292,8 @@ impl User {
         effects: &mut Effects,
     ) {
         let is_local = matches!(self.hosts.entity_of(to), Some(EntityKey::User(_) | EntityKey::Room(_)));
-        // A blocked recipient gets no presence, and its response to a ping would be dropped.
-        if !is_local || self.is_blocked(to) || to.bare() == self.jid.as_str() {
+        // A ping does not cross a boundary. A blocked contact is tracked, since its removal cancels its subscriptions.
+        if !is_local || self.is_beyond_boundary(to) || to.bare() == self.jid.as_str() {
             return;
         }
         let Some(resource) = self.resources.get_mut(index) else { return };

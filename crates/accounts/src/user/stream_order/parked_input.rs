@@ -117,7 +117,7 @@ impl User {
         let footprint = Footprint::of(&stanza, &self.key, &self.hosts);
         let stream_wait = match &footprint {
             _ if !resource.in_flight.lets_pass(&stanza, footprint.as_ref()) => StreamWait::ParkedInput,
-            Some(footprint) if self.must_wait(now, index, &stanza, footprint, effects) => {
+            Some(footprint) if self.must_wait(now, index, footprint, effects) => {
                 StreamWait::InFlight(footprint.clone())
             }
             _ => return self.start(now, index, stanza, footprint, effects),
@@ -187,8 +187,8 @@ impl User {
     fn pop_ready_input(&mut self, now: Now, attachment: u64, effects: &mut Effects) -> Option<ParkedInput> {
         let index = self.index_of(attachment)?;
         let first = self.resources.get(index)?.in_flight.parked.iter().next()?;
-        if let InputKind::Stanza(stanza, Some(footprint)) = &first.kind
-            && self.must_wait(now, index, &stanza.clone(), &footprint.clone(), effects)
+        if let InputKind::Stanza(_, Some(footprint)) = &first.kind
+            && self.must_wait(now, index, &footprint.clone(), effects)
         {
             return None;
         }

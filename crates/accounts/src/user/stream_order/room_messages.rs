@@ -11,7 +11,7 @@ use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, Lo
 use stentor_entity_core::delivery::ReliableDelivery;
 use stentor_entity_core::footprint::{Access, Footprint, Scope};
 use stentor_entity_core::timeouts;
-use stentor_xmpp::{FullJid, PresenceType, Stanza, StanzaKind};
+use stentor_xmpp::{FullJid, Stanza};
 
 /// The log id and the room of each message of this client that a room has neither accepted nor rejected.
 fn unconfirmed<'a>(
@@ -30,18 +30,9 @@ fn is_from(stanza: &Stanza, client: &FullJid) -> bool {
 }
 
 impl User {
-    /// Tracks the unconfirmed messages that this stanza of the resource at `index` must not overtake.
-    pub(super) fn track_messages_before(
-        &mut self,
-        now: Now,
-        index: usize,
-        stanza: &Stanza,
-        footprint: &Footprint,
-    ) {
-        let leaves_all_rooms = stanza.kind() == StanzaKind::Presence
-            && stanza.to().is_none()
-            && stanza.presence_type() == PresenceType::Unavailable;
-        if leaves_all_rooms {
+    /// Tracks the unconfirmed messages that a stanza of the resource at `index` must not overtake.
+    pub(super) fn track_messages_before(&mut self, now: Now, index: usize, footprint: &Footprint) {
+        if footprint.scope == Scope::JoinedRooms {
             self.track_room_messages(now, index, None);
         } else if let Scope::Entity(room @ EntityKey::Room(_)) = &footprint.scope
             && matches!(footprint.access, Access::Write | Access::Join)

@@ -329,3 +329,68 @@ fn room_list_follows_the_message_that_unlocks_a_room() {
     let received = scenario.take(ANN);
     assert!(received.iter().any(|stanza| stanza.contains("#items'><item jid='tea@")), "{received:?}");
 }
+
+#[test]
+fn unavailable_presence_waits_for_a_query_of_a_rooms_archive() {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ANN]);
+    scenario.sends(ANN, &enter("ann"));
+    scenario.clear();
+    let stanzas =
+        [iq("set", ROOM, "<query xmlns='urn:xmpp:mam:2'/>"), "<presence type='unavailable'/>".to_owned()];
+    scenario.with_slow_queries(|scenario| scenario.sends_together(ANN, &stanzas), |_| {});
+    let received = scenario.take(ANN).concat();
+    assert!(received.contains("<fin ") && received.contains("type='unavailable'"), "{received}");
+}
+
+#[test]
+fn directed_presence_follows_the_presence_of_an_approval() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    scenario.sends(BOB, "<presence type='subscribe' to='ann@a.example'/>");
+    let stanzas = [
+        "<presence type='subscribed' to='bob@a.example'/>",
+        "<presence to='bob@a.example'><status>only for you</status></presence>",
+    ];
+    scenario.sends_together(ANN, &stanzas.map(str::to_owned));
+    let received = scenario.take(BOB);
+    assert!(received.last().unwrap().contains("only for you"), "{received:?}");
+}
+
+#[test]
+fn new_request_follows_the_removal_of_a_blocked_contact() {
+    let mut scenario = Scenario::online(&[ANN, BOB]);
+    scenario.befriends(ANN, BOB);
+    scenario
+        .sends(ANN, &iq("set", "", "<block xmlns='urn:xmpp:blocking'><item jid='bob@a.example'/></block>"));
+    let stanzas = [
+        iq(
+            "set",
+            "",
+            "<query xmlns='jabber:iq:roster'><item jid='bob@a.example' subscription='remove'/></query>",
+        ),
+        iq("set", "", "<unblock xmlns='urn:xmpp:blocking'/>"),
+        "<presence type='subscribe' to='bob@a.example'/>".to_owned(),
+    ];
+    scenario.sends_together(ANN, &stanzas);
+    scenario.clear();
+    scenario.sends(ANN, &iq("get", "", "<query xmlns='jabber:iq:roster'/>"));
+    scenario.assert_received(ANN, &["…ask='subscribe'…"]);
+}
+
+#[test]
+fn list_of_subscriptions_follows_a_kick() {
+    let laptop = "ann@a.example/laptop";
+    let mut scenario = Scenario::online(&[ANN, laptop]);
+    scenario.sends(ANN, &enter("ann"));
+    scenario.sends(laptop, &enter("laptop"));
+    scenario.sends(ANN, &iq("set", ROOM, "<subscribe xmlns='urn:xmpp:mucsub:0' nick='ann'/>"));
+    let list = iq("get", "rooms.a.example", "<subscriptions xmlns='urn:xmpp:mucsub:0'/>");
+    scenario.clear();
+    scenario.sends(ANN, &list);
+    scenario.assert_received(ANN, &["…<subscription …"]);
+    let kick =
+        iq("set", ROOM, &format!("<query xmlns='{MUC}#admin'><item nick='laptop' role='none'/></query>"));
+    scenario.sends_together(ANN, &[kick, list]);
+    let received = scenario.take(ANN).concat();
+    assert!(received.contains("<subscriptions xmlns='urn:xmpp:mucsub:0'/>"), "{received}");
+}
