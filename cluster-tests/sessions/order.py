@@ -78,11 +78,13 @@ def record_presence(play: Play, client: str, presence: Element, results: Tree) -
     if not sender.startswith("ROOM") and any((step.client, step.name) == (client, "unavailable") for step in steps):
         # The response to a probe can arrive before or after the client has become unavailable.
         return
-    label = f"presence of {sender} at {client}"
     if presence.get("type") == "unavailable":
-        results.pop(label, None)
+        # From a bare address, it says that no resource is available (RFC 6121 4.3.2).
+        for gone in [sender, *(other for other in CLIENTS if other.startswith(f"{sender}/"))]:
+            results.pop(f"presence of {gone} at {client}", None)
     elif presence.get("type") is None:
         shown = [presence.find(path) for path in ["{*}show", "{*}status", "{*}priority", "{*}x/{*}item"]]
+        label = f"presence of {sender} at {client}"
         results[label] = {name_of(element): play.tree(element) for element in shown if element is not None}
 
 
