@@ -32,8 +32,6 @@ pub enum Scope {
     RoomMessages(EntityKey),
     /// The rooms that the client is in. Its unavailable presence leaves all of them.
     JoinedRooms,
-    /// The presence that this account has of the client. An approval of its subscription sends presence too.
-    DirectedPresence(BareJid),
     /// A service's lists of its rooms or nodes.
     Directory(BareJid),
     /// Nothing that a request to this server reads or changes.
@@ -98,7 +96,7 @@ impl Footprint {
         };
         match (stanza.kind(), stanza.iq_type()) {
             (StanzaKind::Message, _) => Some(Self::of_message(stanza, recipient, hosts)),
-            (StanzaKind::Presence, _) => Some(Self::of_presence(stanza, sender, recipient)),
+            (StanzaKind::Presence, _) => Some(Self::of_presence(stanza, recipient)),
             (StanzaKind::Iq, IqType::Get | IqType::Set) => Self::of_request(stanza, recipient, hosts),
             (StanzaKind::Iq, IqType::Result | IqType::Error) => None,
         }
@@ -115,7 +113,7 @@ impl Footprint {
         Self::immediate(scope, Access::Message)
     }
 
-    fn of_presence(presence: &Stanza, sender: &EntityKey, recipient: Scope) -> Self {
+    fn of_presence(presence: &Stanza, recipient: Scope) -> Self {
         match recipient {
             _ if changes_subscription(presence.presence_type()) => {
                 Self::immediate(Scope::Roster(presence.to().map(Jid::to_bare)), Access::Write)
@@ -124,9 +122,6 @@ impl Footprint {
                 Self::immediate(recipient, Access::Join)
             }
             Scope::Entity(EntityKey::Room(_)) => Self::immediate(recipient, Access::Write),
-            Scope::Entity(EntityKey::User(account)) if matches!(sender, EntityKey::User(_)) => {
-                Self::immediate(Scope::DirectedPresence(account), Access::Write)
-            }
             _ if presence.to().is_none() && presence.presence_type() == PresenceType::Unavailable => {
                 Self::immediate(Scope::JoinedRooms, Access::Write)
             }
@@ -178,8 +173,8 @@ impl Footprint {
     /// True if the result of either stanza could change, unless this one waits until the `earlier` one is finished.
     pub fn depends_on(&self, earlier: &Self) -> bool {
         use Scope::{
-            Account, Blocklist, DirectedPresence, Directory, Entity, JoinedRooms, OfflineMessages,
-            RoomMessages, Roster, Unrelated,
+            Account, Blocklist, Directory, Entity, JoinedRooms, OfflineMessages, RoomMessages, Roster,
+            Unrelated,
         };
         if (earlier.access, self.access) == (Access::Read, Access::Read) {
             return false;
@@ -196,12 +191,11 @@ impl Footprint {
             // A message that the client gets in a page of the archive is no longer delivered to it.
             (OfflineMessages, Account(subject)) => subject.as_deref() == Some(ns::ARCHIVE),
             // Later presence can end the delivery.
-            (OfflineMessages, DirectedPresence(_) | JoinedRooms | Unrelated) => self.access == Access::Write,
+            (OfflineMessages, JoinedRooms | Unrelated) => self.access == Access::Write,
             // The contact's account may respond at once, which changes the roster.
             (Roster(first), Roster(second)) => {
                 self.access == Access::Read || first.is_some() && first == second
             }
-            (Roster(Some(contact)), DirectedPresence(recipient)) => contact == recipient,
             (Entity(EntityKey::Room(_)), JoinedRooms) => earlier.is_deferred,
             // Accounts and nodes check the sender's subscription.
             (Roster(_), Entity(EntityKey::Node(_))) => true,

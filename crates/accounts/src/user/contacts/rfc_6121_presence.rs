@@ -324,6 +324,9 @@ impl User {
             _ => self.on_remote_leave(now, index, Some(&to), effects),
         }
         let is_subscribed = self.sees_presence(&to);
+        if is_subscribed {
+            self.supersede_approvals(index, &to);
+        }
         let is_served = self.hosts.resolve(&to) != RouteTarget::Unroutable;
         let Some(resource) = self.resources.get_mut(index) else { return };
         if stanza.presence_type() == PresenceType::Unavailable {

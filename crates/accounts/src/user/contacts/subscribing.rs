@@ -4,9 +4,9 @@
 use super::rfc_6121_subscription::{FollowUpPresence, RosterSubscription, SubscriptionType};
 use super::roster::RosterItem;
 use crate::user::{AccountFact, User};
-use stentor_engine::{Effects, EntityEvent, Now};
+use stentor_engine::{Effects, EntityEvent, LogId, Now};
 use stentor_entity_core::RouteTarget;
-use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
+use stentor_xmpp::{BareJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Requests that may wait for the user's answer, without those of contacts on the roster. Further ones are refused,
 /// so that mass requests cannot exhaust the server (3.1.3).
@@ -223,17 +223,41 @@ impl User {
     /// A request or a response has arrived at the contact. After an approval, presence follows (3.1.5). It cannot be
     /// sent earlier. Before the contact has the approval, its clients do not ask for presence when they come online,
     /// and do not get any.
-    pub(crate) fn on_subscription_delivered(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
-        let is_approval =
-            stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Subscribed;
-        if let Some(to) = stanza.to().filter(|to| is_approval && self.sees_presence(to)) {
+    pub(crate) fn on_subscription_delivered(
+        &mut self,
+        now: Now,
+        id: LogId,
+        stanza: &Stanza,
+        effects: &mut Effects,
+    ) {
+        if let Some(to) = stanza.to().filter(|to| is_approval(stanza) && self.sees_presence(to)) {
             // A single server has records only of clients that are seen elsewhere. This contact may be the first one.
             for index in 0..self.resources.len() {
                 self.record_online(now, index, false, effects);
             }
-            self.send_presence_to(&to.to_bare(), true, effects);
+            for presence in self.resources.iter().filter_map(|resource| resource.presence.as_ref()) {
+                if !presence.superseded_approvals.contains(&id) {
+                    self.send_copy(&presence.stanza, to.to_bare().to_jid(), effects);
+                }
+            }
             self.emit(now, AccountFact::Approved(&to.to_bare()), effects);
         }
+    }
+
+    /// Keeps the presence that follows an unconfirmed approval from replacing the directed presence that the resource at
+    /// `index` now sends to that contact.
+    pub(super) fn supersede_approvals(&mut self, index: usize, contact: &Jid) {
+        let Some(presence) = self.resources.get_mut(index).and_then(|resource| resource.presence.as_mut())
+        else {
+            return;
+        };
+        let approvals = self.delivery.outbox_entries().filter(|entry| is_approval(entry.stanza));
+        presence.superseded_approvals = approvals
+            .filter(|entry| {
+                entry.stanza.to() == Some(contact) || presence.superseded_approvals.contains(&entry.id)
+            })
+            .map(|entry| entry.id)
+            .collect();
     }
 
     /// Shows open requests to a resource that becomes available (3.1.3).
@@ -258,6 +282,10 @@ impl User {
             }
         }
     }
+}
+
+fn is_approval(stanza: &Stanza) -> bool {
+    stanza.kind() == StanzaKind::Presence && stanza.presence_type() == PresenceType::Subscribed
 }
 
 fn text(stanza: &Stanza) -> Box<str> {

@@ -326,8 +326,9 @@ impl User {
     /// Handles the recipient's confirmation of one of our forwards.
     pub(crate) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         self.finish_room_message(now, &confirmation);
+        let id = confirmation.id;
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
-            self.on_subscription_delivered(now, &stanza, effects);
+            self.on_subscription_delivered(now, id, &stanza, effects);
             let is_of_client =
                 stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|from| !from.is_bare());
             let target = stanza.to().and_then(|to| self.hosts.entity_of(to));

@@ -129,6 +129,8 @@ pub(crate) struct AvailablePresence {
     pub priority: i8,
     /// When the client sent it, in milliseconds since 1970 UTC. `None` if the presence was restored from a snapshot.
     pub sent_at: Option<u64>,
+    /// The approvals in the outbox that this presence must not follow, because their contacts have newer, directed presence.
+    pub superseded_approvals: BTreeSet<LogId>,
 }
 
 impl AvailablePresence {
@@ -138,7 +140,7 @@ impl AvailablePresence {
             None => 0,
             Some(priority) => priority.trim().parse().ok()?,
         };
-        Some(Self { stanza, priority, sent_at: None })
+        Some(Self { stanza, priority, sent_at: None, superseded_approvals: BTreeSet::new() })
     }
 }
 

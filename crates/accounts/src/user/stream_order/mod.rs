@@ -267,7 +267,7 @@ impl User {
                     }
                 }
             }
-            _ if matches!(footprint.scope, Scope::DirectedPresence(_) | Scope::Unrelated) => {}
+            _ if footprint.scope == Scope::Unrelated => {}
             (StanzaKind::Presence, Some(to)) => self.track_presence(now, index, to, footprint, effects),
             (StanzaKind::Message, Some(to)) if ends_room_lock => {
                 self.track_presence(now, index, to, footprint, effects)

@@ -344,16 +344,20 @@ fn unavailable_presence_waits_for_a_query_of_a_rooms_archive() {
 }
 
 #[test]
-fn directed_presence_follows_the_presence_of_an_approval() {
-    let mut scenario = Scenario::online(&[ANN, BOB]);
-    scenario.sends(BOB, "<presence type='subscribe' to='ann@a.example'/>");
-    let stanzas = [
-        "<presence type='subscribed' to='bob@a.example'/>",
-        "<presence to='bob@a.example'><status>only for you</status></presence>",
-    ];
-    scenario.sends_together(ANN, &stanzas.map(str::to_owned));
-    let received = scenario.take(BOB);
-    assert!(received.last().unwrap().contains("only for you"), "{received:?}");
+fn presence_of_an_approval_does_not_replace_later_directed_presence() {
+    let laptop = "ann@a.example/laptop";
+    for (sender, other) in [(ANN, laptop), (laptop, ANN)] {
+        let mut scenario = Scenario::online(&[ANN, laptop, BOB]);
+        scenario.sends(BOB, "<presence type='subscribe' to='ann@a.example'/>");
+        scenario.begins_race();
+        scenario.sends(ANN, "<presence type='subscribed' to='bob@a.example'/>");
+        scenario.sends(sender, "<presence to='bob@a.example' type='unavailable'/>");
+        scenario.ends_race();
+        let received = scenario.take(BOB);
+        let last_of = |client: &str| received.iter().rfind(|stanza| stanza.contains(client)).unwrap();
+        assert!(last_of(sender).contains("unavailable"), "{received:?}");
+        assert!(!last_of(other).contains("unavailable"), "{received:?}");
+    }
 }
 
 #[test]
