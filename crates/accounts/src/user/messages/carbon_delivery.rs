@@ -9,9 +9,10 @@ use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use bytes::Bytes;
 use stentor_engine::{Effects, LogId, LogRow};
-use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
+use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::stanza::xep_0297_forwarding::ForwardedMessage;
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{Jid, Stanza};
 
 /// Log entries of which a resource may still need copies.
 #[derive(Debug)]
@@ -59,6 +60,15 @@ const fn tags(direction: StanzaDirection) -> (&'static [&'static str], &'static 
         StanzaDirection::Sent => (&["<sent xmlns='urn:xmpp:carbons:2'>"], "</sent>"),
         StanzaDirection::Received => (&["<received xmlns='urn:xmpp:carbons:2'>"], "</received>"),
     }
+}
+
+/// True for the account's own message to another entity. It is in the log because that is also the outbox, and it can
+/// contain what the user must not see, such as the real address of a mention's author.
+fn is_internal_message(entry: &LogEntry) -> bool {
+    matches!(entry.direction, EntryDirection::Out(_))
+        && !entry.is_archived
+        && entry.stanza.from().is_none_or(Jid::is_bare)
+        && entry.stanza.children().any(|child| is_internal(child.namespace))
 }
 
 impl User {
@@ -128,6 +138,9 @@ impl User {
     /// Copies an entry that was read from the log, if the resource needs it.
     pub(super) fn send_row_carbon(&mut self, index: usize, row: &LogRow, effects: &mut Effects) {
         let Ok(entry) = LogEntry::from_row(row) else { return };
+        if is_internal_message(&entry) {
+            return;
+        }
         let direction = StanzaDirection::from_entry(&entry.direction);
         let stanza = &entry.stanza;
         let Some(resource) = self.resources.get(index) else { return };

@@ -203,3 +203,16 @@ fn a_slow_client_reads_its_copies_from_the_log() {
     }
     assert_eq!(got, expected);
 }
+
+#[test]
+fn internal_message_of_the_account_is_not_copied_after_a_reload() {
+    let mut scenario = new_scenario();
+    // The report stays in the outbox, and so in the log.
+    scenario.loses_forwards = true;
+    let report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>";
+    let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'>{report}</item></block>");
+    scenario.sends(PHONE, &format!("<iq type='set' id='b'>{block}</iq>"));
+    scenario.reloads("alice@a.example");
+    let received = scenario.take(DESKTOP).concat();
+    assert!(!received.contains("<sent "), "{received}");
+}
