@@ -223,6 +223,19 @@ fn author_with_a_new_nickname_misses_no_own_message_in_a_crash() {
 }
 
 #[test]
+fn author_with_a_refused_nickname_misses_no_own_message_in_a_crash() {
+    let (by, room) = (Alice.desk(), ROOM);
+    let rename = Action::ChangeNickname { by, room, is_reserved: false };
+    check(&[
+        &[Action::CreateRoom { by: Actor::Client(by), room, owner: Alice }, rename],
+        &[rule(Rule::ScriptRefusesEntry(Alice), true), rename],
+        // The account stores its nicknames every 30 seconds.
+        &[Action::Wait, Action::Wait],
+        &[Action::Say { by, room, content: Content::Text }, CRASH],
+    ]);
+}
+
+#[test]
 fn new_account_gets_no_message_of_a_removed_one_after_a_crash() {
     let chat = Action::Chat { by: Sender::Api(Bob), to: Tina, content: Content::Text };
     check(&[&[chat], &replace_tina(&[]), &[CRASH, Action::Connect(Tina.desk())]]);

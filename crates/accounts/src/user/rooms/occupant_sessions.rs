@@ -89,6 +89,12 @@ impl Resource {
         directed.extend(address.cloned());
         true
     }
+
+    /// Forgets an address that its room has refused, unless it is the resource's only one there. Returns whether it did.
+    fn forget_refused_address(&mut self, refused: &Jid) -> bool {
+        let mut known = self.directed.iter().flat_map(|directed| directed.iter());
+        known.any(|to| to.bare() == refused.bare() && to != refused) && self.remove_directed(refused)
+    }
 }
 
 impl User {
@@ -413,6 +419,11 @@ impl User {
     /// A script's refusal can look like a [temporary error](is_temporary_error), which
     /// [`Self::handle_room_presence`] would drop.
     fn pass_rejection(&mut self, now: Now, index: usize, rejection: &Stanza, effects: &mut Effects) {
+        if let Some((resource, refused)) = self.resources.get_mut(index).zip(rejection.from())
+            && resource.forget_refused_address(refused)
+        {
+            self.sync_room_cursors(now, index, true, effects);
+        }
         if is_temporary_error(rejection) {
             self.reply(index, &without_signals(rejection), effects);
         } else {
