@@ -251,6 +251,7 @@ impl User {
             let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
             effects.send_to_session(session, ToSession::End(error));
         }
+        self.start_delivery(index, effects);
         self.begin_catch_up(index, effects);
     }
 

@@ -308,7 +308,9 @@ impl User {
 
     /// Starts the time for a client's first presence. Returns true if its messages wait for that, behind stored ones.
     pub(crate) fn expect_first_presence(&mut self, index: usize, effects: &mut Effects) -> bool {
-        let Some(resource) = self.resources.get(index).filter(|r| r.presence.is_none()) else { return false };
+        // The presence of a client that is held back cannot arrive before it has acknowledged its errors.
+        let is_expected = |resource: &&Resource| resource.presence.is_none() && !resource.accepts_errors;
+        let Some(resource) = self.resources.get(index).filter(is_expected) else { return false };
         UserTimer::InitialPresence(resource.attachment).set(INITIAL_PRESENCE_TIMEOUT, effects);
         let are_stored = self.inbox.waiting.keys().any(|id| self.comes_with_presence(*id, index));
         if are_stored {

@@ -179,3 +179,21 @@ fn unmanaged_stream_continues_without_room_for_errors() {
         )],
     );
 }
+
+/// Its presence is behind the message that is not handled, and each resumption would begin the wait for it anew.
+#[test]
+fn errors_of_a_held_back_client_do_not_wait_for_its_presence() {
+    let mut scenario = small();
+    scenario.closes(B);
+    scenario.come_online(&["ann@a.example/x"]);
+    scenario.sends("ann@a.example/x", &normal("bob@b.example", "stored"));
+    scenario.connects(B2);
+    scenario.enables_sm(B2, true);
+    for id in 1..=5 {
+        scenario.sends(B2, &normal("who@elsewhere.example", &id.to_string()));
+    }
+    assert!(scenario.take(B2).iter().any(|got| got == "end: resource-constraint"));
+    scenario.loses_connection(B2);
+    scenario.resumes(B2, 0);
+    assert_eq!(errors(&scenario.take(B2)), [1, 2, 3, 4]);
+}
