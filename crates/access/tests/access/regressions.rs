@@ -223,16 +223,16 @@ fn author_with_a_new_nickname_misses_no_own_message_in_a_crash() {
 }
 
 #[test]
-fn author_with_a_refused_nickname_misses_no_own_message_in_a_crash() {
-    let (by, room) = (Alice.desk(), ROOM);
-    let rename = Action::ChangeNickname { by, room, is_reserved: false };
-    check(&[
-        &[Action::CreateRoom { by: Actor::Client(by), room, owner: Alice }, rename],
-        &[rule(Rule::ScriptRefusesEntry(Alice), true), rename],
-        // The account stores its nicknames every 30 seconds.
-        &[Action::Wait, Action::Wait],
-        &[Action::Say { by, room, content: Content::Text }, CRASH],
-    ]);
+fn author_with_two_nicknames_misses_no_own_message_in_a_crash() {
+    let (by, room) = (Tina.desk(), Room::Club);
+    check(&[&[
+        Action::CreateRoom { by: Actor::Client(by), room, owner: Tina },
+        Action::ChangeNickname { by, room, is_reserved: false },
+        Action::Configure { by: Actor::Client(by), room, setting: Setting::SubscribesMembers, is_on: true },
+        Action::Connect(Tina.phone()),
+        Action::Say { by: Tina.phone(), room, content: Content::Text },
+        CRASH,
+    ]]);
 }
 
 #[test]

@@ -141,6 +141,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         &self.room.history
     }
 
+    /// True if a message is from this person, under any nickname.
+    pub(crate) fn has_occupant_id_of(&self, user: &BareJid, message: &Stanza) -> bool {
+        self.room.has_occupant_id_of(user, message)
+    }
+
     /// The position in the log that an account knows by this name.
     pub(crate) fn position_of(&self, name: &str) -> Option<LogId> {
         self.room.position_of(name)

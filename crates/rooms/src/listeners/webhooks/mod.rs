@@ -119,12 +119,11 @@ impl RoomWebhooksView<'_> {
             );
         }
         let messages = self.history().since(first).map(|message| &message.stanza);
-        let of_others =
-            messages.filter(|message| message.from().and_then(Jid::resource) != Some(request.nick.as_str()));
+        let account = from.to_bare();
+        let of_others = messages.filter(|message| !self.has_occupant_id_of(&account, message));
         let all: Vec<String> =
             of_others.map(|message| String::from_utf8_lossy(&message.to_bytes()).into_owned()).collect();
         if !all.is_empty() {
-            let account = from.to_bare();
             let response = MissedMessages { all }.to_message(self.jid(), &account);
             self.post([(EntityKey::User(account), response)]);
         }

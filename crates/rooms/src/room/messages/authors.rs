@@ -3,10 +3,10 @@
 
 use crate::room::Room;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
-use stentor_xmpp::{BareJid, ns};
+use stentor_xmpp::{BareJid, Stanza, ns};
 
-fn occupant_id(message: &LogEntry) -> Option<String> {
-    message.stanza.child("occupant-id", ns::OCCUPANT_ID)?.attribute("id").map(Into::into)
+fn occupant_id(message: &Stanza) -> Option<String> {
+    message.child("occupant-id", ns::OCCUPANT_ID)?.attribute("id").map(Into::into)
 }
 
 /// The address of a message's author. `None` if the message was imported without one, or if the entry is no message.
@@ -25,7 +25,7 @@ pub(super) fn has_same_author(message: &LogEntry, other: &LogEntry) -> bool {
     if let Some((author, other_author)) = known_author(message).zip(known_author(other)) {
         return author == other_author;
     }
-    match occupant_id(message).zip(occupant_id(other)) {
+    match occupant_id(&message.stanza).zip(occupant_id(&other.stanza)) {
         Some((id, other_id)) => id == other_id,
         None => message.direction == other.direction && message.stanza.from() == other.stanza.from(),
     }
@@ -39,7 +39,12 @@ impl Room {
         }
         match known_author(entry) {
             Some(author) => author == user,
-            None => occupant_id(entry) == Some(self.occupant_id_key.occupant_id(user).to_string()),
+            None => self.has_occupant_id_of(user, &entry.stanza),
         }
+    }
+
+    /// True if a message is from this person, under any nickname.
+    pub(crate) fn has_occupant_id_of(&self, user: &BareJid, message: &Stanza) -> bool {
+        occupant_id(message) == Some(self.occupant_id_key.occupant_id(user).to_string())
     }
 }

@@ -275,3 +275,15 @@ fn client_that_survives_a_takeover_causes_no_event() {
     scenario.advance_time(60);
     assert_events(&mut scenario, &[]);
 }
+
+#[test]
+fn message_from_the_holder_of_a_refused_nickname_counts_as_missed() {
+    let mut scenario = ball(&[WebhookEventKind::RoomMessageOffline]);
+    connect_resumable(&mut scenario, ROMEO);
+    enters(&mut scenario, ROMEO, "r");
+    scenario.sends(ROMEO, &format!("<presence to='{ROOM}/j'/>"));
+    assert!(scenario.take(ROMEO).concat().contains("<conflict "));
+    scenario.loses_connection(ROMEO);
+    says(&mut scenario, JULIET, "1");
+    assert_eq!(each(&scenario.receives(HOOK), "/data/absent/0"), [ROMEOS]);
+}
