@@ -41,6 +41,13 @@ fn guarantees_hold_if_an_aborted_session_outlives_its_owner() {
     run_seed(287, SimOptions { members: 3, ..SimOptions::default() });
 }
 
+/// In this seed, a user moves twice in a row. A session's request to attach to the first owner reaches the second one
+/// after the newer request.
+#[test]
+fn guarantees_hold_if_an_outdated_attach_request_arrives_last() {
+    run_seed(518, SimOptions { members: 3, ..SimOptions::default() });
+}
+
 /// In this seed, a client goes offline and comes back. Its user entity tells the contacts, and is lost before the
 /// session gets the confirmation. The next owner sends both presence stanzas again.
 #[test]

@@ -229,10 +229,10 @@ impl User {
         }
         if let Some(index) = self.resources.iter().position(|resource| resource.session == Some(session)) {
             let resource = self.resources.get(index)?;
-            if resource.original_attachment == handover.attachment
+            if resource.original_attachment >= handover.attachment
                 && resource.attachment != handover.attachment
             {
-                // The session was asked twice to attach, and has done so. This data is older than what it got since.
+                // The session has attached already. This is a repeated request, or a late one for an earlier owner.
                 return None;
             }
             self.forget_resource(index);
