@@ -69,7 +69,7 @@ const COMPARISON_EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "crates/rooms/src/room/messages/authors.rs",
-        "occupant_id(entry) ==",
+        "occupant_id(message) ==",
         "an occupant id is public; only the key that derives it is secret",
     ),
 ];
