@@ -1,7 +1,7 @@
 //! The common state of a run: the queue of events, the random numbers, the store, and the records.
 
 use crate::SimOptions;
-use crate::client::account;
+use crate::client::{account, node};
 use crate::coverage::Coverage;
 use crate::faults::{ActiveFaults, FaultEvent};
 use crate::history::MessageHistory;
@@ -19,7 +19,7 @@ use stentor_cluster::{RegisterRequestKind, SessionEndReason};
 use stentor_engine::{
     Attachment, EntityEvent, EntityKey, Epoch, LogId, MemberId, Now, RegistryResponse, Slot, StreamId,
 };
-use stentor_store::SimulatedDisk;
+use stentor_store::{OwnerList, PreloadReason, SimulatedDisk};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
 pub(crate) use crate::member_event::{MemberEvent, SimSessionTimer};
@@ -245,6 +245,20 @@ impl SimContext {
 
     pub(crate) fn arbiter_of(&self, key: &EntityKey) -> u16 {
         arbiter_of(key.slot(), self.plan.arbiters)
+    }
+
+    /// The node of the devices, and those of its relays that the store lists as having something to send. Nothing
+    /// else loads a relay with a backlog before the next publication.
+    pub(crate) fn nodes_to_preload(&self) -> Vec<EntityKey> {
+        if self.devices.is_none() {
+            return Vec::new();
+        }
+        let list = OwnerList::InSlots(PreloadReason::Sending, Slot::all().collect());
+        let senders = self.disk.durable().index_entries(&list, None, usize::MAX).into_iter();
+        let relays = senders
+            .filter_map(|entry| EntityKey::from_parts(entry.owner.kind, &entry.owner.address))
+            .filter(|key| matches!(key, EntityKey::Node(_)) && *key != node());
+        [node()].into_iter().chain(relays).collect()
     }
 
     /// Sends a message within the process. Messages from one source to one target keep their order.

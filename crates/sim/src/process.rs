@@ -95,12 +95,11 @@ impl SimProcess {
             let table = Arc::new(RoutingTable::standalone(me));
             process.member = Some(SimMember::start(me, &table, sim, injected_bugs));
             // A server loads its senders when it starts. Clients load the users, but may never address these entities.
-            let node = sim.devices.is_some().then(crate::client::node);
             let groups = sim.listeners.is_some().then(groups_key);
             // The host can have unconfirmed messages of scripts only after a restart.
             let is_restart = process_id.incarnation > 1;
             let host = (is_restart && sim.scripts.is_some()).then(crate::scripts::host_key);
-            for key in [node, groups, host].into_iter().flatten() {
+            for key in sim.nodes_to_preload().into_iter().chain(groups).chain(host) {
                 sim.send_connection_event(
                     process_id,
                     0,

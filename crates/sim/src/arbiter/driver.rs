@@ -1,7 +1,7 @@
 //! Carries out the decisions of `stentor_cluster::arbiter` in the simulator, with its event queue.
 
 use super::SimDriver;
-use crate::client::{account, node, room};
+use crate::client::{account, room};
 use crate::context::{MemberEvent, SimContext, ToStore};
 use crate::listeners::groups_key;
 use crate::member::MemberEnvelope;
@@ -219,7 +219,7 @@ impl ArbiterDriver for SimDriver<'_> {
         let users = (0..self.sim.plan.accounts).map(|number| EntityKey::User(account(number)));
         // A simulation with a crowd has no accounts to check here, and no room.
         let all = users.chain((self.sim.plan.accounts > 0).then(|| EntityKey::Room(room())));
-        let all = all.chain(self.sim.devices.is_some().then(node));
+        let all = all.chain(self.sim.nodes_to_preload());
         let all = all.chain(self.sim.listeners.is_some().then(groups_key));
         let all = all.chain(self.sim.scripts.is_some().then(host_key));
         let concerned: Vec<EntityKey> = all.filter(|key| slots.contains(&key.slot())).collect();

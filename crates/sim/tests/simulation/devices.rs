@@ -29,3 +29,9 @@ fn cluster_delivers_items_and_carbons_to_devices() {
 fn last_item_does_not_follow_a_newer_item_when_a_slot_moves() {
     run_seed(81, SimOptions { members: 3, has_devices: true, ..SimOptions::default() });
 }
+
+/// The server crashes while a relay holds more notifications for an account than its inbox has room for.
+#[test]
+fn relay_delivers_its_backlog_after_a_restart() {
+    run_seed(139, SimOptions { members: 1, has_devices: true, ..SimOptions::default() });
+}
