@@ -4,6 +4,7 @@
 //! The account and each concerned contact first withdraw their presence, with a [`BoundaryPass`]. Then they send it again
 //! in the usual way, and the new boundaries decide whether it arrives.
 
+use crate::user::rooms::self_unavailable;
 use crate::user::{User, bare_presence};
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::Hosts;
@@ -60,13 +61,15 @@ impl User {
 
     /// Tells the clients that they have left the rooms of other servers, whose own responses will not arrive.
     fn show_removal_from_remote_rooms(&mut self, effects: &mut Effects) {
-        let element = status::with_codes(status::absent(), &[status::SELF_PRESENCE]).build();
         let mut removals = Vec::new();
         for resource in &self.resources {
             for occupant in resource.directed.as_deref().into_iter().flatten() {
                 if resource.is_in_remote_room(occupant.bare()) && self.is_beyond_boundary(occupant) {
-                    let removal = bare_presence(PresenceType::Unavailable, occupant.clone());
-                    removals.push(removal.with_to(&resource.jid).with(&element));
+                    removals.push(self_unavailable(
+                        occupant.clone(),
+                        &resource.jid,
+                        &[status::SELF_PRESENCE],
+                    ));
                 }
             }
         }

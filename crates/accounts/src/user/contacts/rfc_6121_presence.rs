@@ -68,7 +68,7 @@ impl User {
         resource.listener_data.is_greeted = false;
         let directed = resource.directed.take();
         self.on_remote_leave(now, index, None, effects);
-        self.leave_local_rooms(index);
+        self.leave_local_rooms(index, directed.as_deref());
         let Some(resource) = self.resources.get_mut(index) else { return };
         let was_available = resource.presence.take().is_some();
         let is_by_client = stanza.is_some();

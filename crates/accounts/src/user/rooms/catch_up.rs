@@ -2,6 +2,7 @@
 //! it. If that is not the last one that the client got, the message is dropped, and the account asks the room for
 //! everything after the client's position. The room responds page by page, as fast as the client reads.
 
+use super::self_unavailable;
 use super::sync_requests::RoomSyncRequests;
 use crate::user::contacts::bare_presence;
 use crate::user::received::FilterStep;
@@ -11,6 +12,7 @@ use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::notification_filter::is_room_history;
+use stentor_entity_core::stanza::xep_0045_status::SELF_PRESENCE;
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
 /// The id of sync requests to rooms, by which their errors are recognised.
@@ -240,13 +242,19 @@ impl User {
         }
         // Without the elements, this responds to a request from the time when the client was joining.
         let is_removal = response.has_child("x", ns::MUC_USER);
+        let has_begun = resource.occupant_session(room).is_some_and(|session| session.last.is_some());
         match resource.occupant_jid(room) {
             Some(address) if is_removal => {
                 let removal = removal_presence(address, &resource.jid, response);
                 self.pass_to_client(now, &removal, effects);
             }
-            Some(_) if resource.occupant_session(room).is_some_and(|session| session.last.is_some()) => {
-                return;
+            Some(_) if has_begun => return,
+            // The room's response to the leave was lost. Without one, a client keeps its list of occupants.
+            None if has_begun => {
+                if let Some(address) = resource.leaving_address(room) {
+                    let response = self_unavailable(address, &resource.jid, &[SELF_PRESENCE]);
+                    self.pass_to_client(now, &response, effects);
+                }
             }
             _ => {}
         }

@@ -17,6 +17,7 @@ use sync_requests::RoomSyncRequests;
 use xep_0410_remote_rooms::RemoteOccupants;
 
 pub(crate) use journal::JOURNAL;
+pub(crate) use occupant_sessions::self_unavailable;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in the crate `rooms`.

@@ -10,6 +10,7 @@ use crate::user::contacts::bare_presence;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now, OccupantSession};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, PROBE_ID_PREFIX, without_signals};
@@ -19,6 +20,8 @@ use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaEr
 
 /// The prefix of the properties with join requests. The room's address follows.
 const JOIN_PROPERTY_PREFIX: &str = "enters ";
+/// The prefix of the properties with the address that a client is leaving. The room's address follows.
+const LEAVE_PROPERTY_PREFIX: &str = "leaves ";
 /// The prefix of the properties that mark an incomplete history. The room's address follows.
 const HISTORY_PROPERTY_PREFIX: &str = "history ";
 /// The prefix of the properties with the position up to which a client has a room's presence. The room's address follows.
@@ -56,6 +59,23 @@ impl Resource {
     fn set_pending_join(&mut self, room: &str, request: Option<&Stanza>) {
         let text = request.map(|request| String::from_utf8_lossy(&request.to_bytes()).into_owned());
         self.properties.set(&format!("{JOIN_PROPERTY_PREFIX}{room}"), text.as_deref());
+    }
+
+    /// The address that the resource had in this room when it last asked to leave.
+    pub(super) fn leaving_address(&self, room: &str) -> Option<Jid> {
+        Jid::parse(self.properties.get(&format!("{LEAVE_PROPERTY_PREFIX}{room}"))?).ok()
+    }
+
+    fn set_leaving_address(&mut self, room: &str, address: Option<&Jid>) {
+        self.properties.set(&format!("{LEAVE_PROPERTY_PREFIX}{room}"), address.map(Jid::as_str));
+    }
+
+    /// Records a request to leave. `address` is the resource's address in the room, if it was not leaving already.
+    fn begin_leave(&mut self, room: &str, address: Option<&Jid>) {
+        self.set_pending_join(room, None);
+        if address.is_some_and(|address| !address.is_bare()) {
+            self.set_leaving_address(room, address);
+        }
     }
 
     /// True if the resource has entered this room, and lacks the end of the history.
@@ -124,7 +144,9 @@ impl User {
         let client = resource.jid.clone();
         if stanza.presence_type() == PresenceType::Unavailable {
             if resource.occupant_session(room).is_some() {
-                resource.set_pending_join(room, None);
+                // The caller has removed `to`. An address remains if the client has not named its own.
+                let address = resource.occupant_jid(room).unwrap_or(&to).clone();
+                resource.begin_leave(room, Some(&address));
                 let is_moved = resource.set_occupant_jid(room, None);
                 self.sync_room_cursors(now, index, is_moved, effects);
                 self.rooms.sync_requests.await_response(&client, room);
@@ -186,12 +208,12 @@ impl User {
         }
     }
 
-    /// The client at `index` becomes unavailable, and so leaves all its rooms.
-    pub(crate) fn leave_local_rooms(&mut self, index: usize) {
+    /// The client at `index` becomes unavailable, and so leaves all its rooms. `directed` has its addresses in them.
+    pub(crate) fn leave_local_rooms(&mut self, index: usize, directed: Option<&BTreeSet<Jid>>) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         let sessions = resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter());
         for room in sessions.map(|session| session.room.to_owned()).collect::<Vec<_>>() {
-            resource.set_pending_join(&room, None);
+            resource.begin_leave(&room, directed.into_iter().flatten().find(|to| to.bare() == room));
             self.rooms.sync_requests.await_response(&resource.jid, &room);
         }
     }
@@ -210,6 +232,7 @@ impl User {
         }
         resource.set_awaits_history(room, false);
         resource.set_presence_position(room, None);
+        resource.set_leaving_address(room, None);
         resource.set_pending_join(room, None);
         let is_moved = resource.set_occupant_jid(room, None);
         self.rooms.sync_requests.forget(resource.jid.as_str(), room);
@@ -435,6 +458,12 @@ impl User {
     pub(super) fn pass_to_client(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) {
         self.receive(now, without_signals(stanza), false, effects);
     }
+}
+
+/// The presence with these status codes that tells a client, in a room's name, that it no longer has this address there.
+pub(crate) fn self_unavailable(address: Jid, client: &FullJid, codes: &[u16]) -> Stanza {
+    let x = status::with_codes(status::absent(), codes).build();
+    bare_presence(PresenceType::Unavailable, address).with_to(client).with(&x)
 }
 
 /// True for the `unavailable` of a nickname that an occupant changes (XEP-0045 7.6).

@@ -11,6 +11,7 @@ mod reflections;
 
 pub(super) use occupants::RemoteOccupants;
 
+use super::self_unavailable;
 use crate::user::User;
 use crate::user::contacts::bare_presence;
 use crate::user::feature::ProtocolFeature;
@@ -22,7 +23,6 @@ use occupants::{PingState, RemoteOccupant};
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::remote::ConnectionLossNotice;
-use stentor_entity_core::stanza::xep_0045_status::{absent, with_codes};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{
@@ -363,9 +363,7 @@ impl User {
 
     /// Notifies a client in the room's name that it is not in the room any more.
     fn notify_removal(&mut self, client: &FullJid, address: &FullJid, effects: &mut Effects) {
-        let x = with_codes(absent(), &REMOVAL_CODES);
-        let presence = bare_presence(PresenceType::Unavailable, address.to_jid()).with_to(client.to_jid());
-        self.deliver_to_addressed(presence.with(&x.build()), effects);
+        self.deliver_to_addressed(self_unavailable(address.to_jid(), client, &REMOVAL_CODES), effects);
     }
 
     /// 3.2: handles the response to a ping.

@@ -126,6 +126,19 @@ fn lost_leave_is_retried() {
 }
 
 #[test]
+fn leave_is_confirmed_once_if_the_response_of_the_room_is_lost() {
+    for leave in [leave(), "<presence type='unavailable'/>".to_owned()] {
+        let mut scenario = new_scenario();
+        scenario.cut_off = Some((key(B), Vec::new()));
+        scenario.sends(B, &leave);
+        scenario.cut_off = None;
+        assert!(has_left(&scenario.take(A)) && !has_left(&scenario.take(B)));
+        scenario.advance_time(30);
+        scenario.assert_received(B, &["<presence …/bob' type='unavailable'>…<status code='110'/></x>…"]);
+    }
+}
+
+#[test]
 fn rejected_second_join_keeps_first_occupant_session() {
     let mut scenario = new_scenario();
     scenario.sends(B, &join("ann"));
