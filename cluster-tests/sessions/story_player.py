@@ -173,7 +173,10 @@ class StoryPlay:
                 app.show_status(f"status{self.step}")
             case Verb.CHAT:
                 text = f"chat{self.step}"
-                self.chats[contact].add(text)
+                # While ejabberd cannot connect, it drops a few messages without an error. The near server never sees
+                # them, because the link stays down until the ping below has returned.
+                if not (self.outage and contact == Side.NEAR and app.server.name == "ejabberd"):
+                    self.chats[contact].add(text)
                 self.record(text)
                 app.send(f"<message type='chat' id='{text}' to='{self.accounts[contact]}'>"
                          f"<body>{text}</body></message>")
