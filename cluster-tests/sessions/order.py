@@ -110,6 +110,10 @@ def record(play: Play, results: Tree) -> None:
         if stanza.find("{*}event/{*}items[@node='urn:xmpp:mucsub:nodes:messages']") is not None:
             # A subscriber gets a message live, or a moment later from the room's log.
             stanza[:] = [child for child in stanza if name_of(child) != "delay"]
+        if client.startswith("BOB") and (home := play.names["BOB"].partition("@")[2]) != play.names["DOMAIN"]:
+            # A remote Bob sends no initial presence. In his first seconds, his server waits for it if a message to his
+            # bare address is stored, and then marks the later ones as delayed.
+            stanza[:] = [child for child in stanza if (name_of(child), child.get("from")) != ("delay", home)]
         tree = play.tree(stanza)
         if stanza.get("type") in ("result", "error"):
             label = f"{stanza.get('id')}: response to {client}"
