@@ -1,9 +1,10 @@
 //! Parked stanzas wait, undecided and unconfirmed, while a listener makes an external request. Later stanzas of the
 //! same sender are queued behind them.
 //!
-//! A local room is not one sender. Its stanzas pass a parked private message or invitation, until one is from that
-//! message's author. That one is parked, and so are the room's later stanzas, because the room's order must be kept too. So
-//! that a slow listener cannot silence the room, they wait at most for [`timeouts::PRIVATE_MESSAGE`].
+//! A local room is not one sender. Its stanzas pass a parked private message, until one is from that message's author.
+//! That one is parked, and so are the room's later stanzas, because the room's order must be kept too. None passes a
+//! message from the room's own address, such as an invitation. So that a slow listener cannot silence the room, they wait
+//! at most for [`timeouts::PRIVATE_MESSAGE`].
 
 use super::FilterVerdict;
 use super::wait_queue::{ParkedRequest, refuse};
@@ -102,10 +103,11 @@ impl ParkedQueue {
 
     /// True if a stanza of a local room has to wait here.
     fn must_wait(&self, stanza: &Stanza) -> bool {
-        let is_by_author = |earlier: &Stanza| has_same_author(earlier, stanza);
+        let comes_first =
+            |earlier: &Stanza| earlier.from().is_some_and(Jid::is_bare) || has_same_author(earlier, stanza);
         self.client.is_none()
             && stanza.from().is_some_and(|from| from.bare() == self.from.bare())
-            && (self.has_room_stanzas || self.events.iter().filter_map(EntityEvent::stanza).any(is_by_author))
+            && (self.has_room_stanzas || self.events.iter().filter_map(EntityEvent::stanza).any(comes_first))
     }
 
     fn is_full(&self, hosts: &Hosts) -> bool {

@@ -208,6 +208,18 @@ fn notice_of_a_ban_does_not_overtake_its_authors_invitation() {
 }
 
 #[test]
+fn groupchat_message_does_not_overtake_its_authors_invitation() {
+    let mut scenario = with_script(ScriptHook::Received, calls_service);
+    joins(&mut scenario, ALICE, "alice");
+    scenario.clear();
+    invites_alice(&mut scenario, BOB);
+    writes(&mut scenario, BOB, ROOM, "groupchat", "one");
+    scenario.assert_received(ALICE, &[]);
+    assert_eq!(scenario.service_responds(), 1);
+    scenario.assert_received(ALICE, &["…<invite…", "…<body>one<…"]);
+}
+
+#[test]
 fn slow_hook_holds_up_a_room_only_for_a_short_time() {
     let mut scenario = with_waiting_private_message();
     writes(&mut scenario, CAROL, ROOM, "groupchat", "one");
