@@ -317,6 +317,8 @@ async def private_storage(alice, phone, bob):
 async def stream_management(alice, phone, bob):
     acknowledged = asyncio.ensure_future(alice.wait_until("stanza_acked", timeout=DEADLINE))
     alice.send_message(mto=bob.bare, mbody="counted")
+    # slixmpp queues the message, but writes the request at once.
+    await alice.waiting_queue.join()
     alice.plugin["xep_0198"].request_ack()
     await acknowledged
 
