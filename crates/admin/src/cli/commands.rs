@@ -13,15 +13,18 @@ use crate::{ControlErrorKind, OPERATIONS, OperationEffect, OperationEntry};
 
 const YES: &str = "yes";
 
-/// Adds the commands of the table to the program's own. A group that the program has already is extended.
-pub fn add_commands(program: Command) -> Command {
-    let entries = OPERATIONS.iter().filter(|entry| entry.metadata.part_of.is_none());
-    entries.fold(program, |program, entry| {
-        match RENAMED.iter().find(|(old, _)| *old == entry.metadata.name) {
-            Some((old, new)) => add(add(program, entry, new, 0), entry, old, 0),
-            None => add(program, entry, entry.metadata.name, 0),
+/// Adds the commands of the table whose first word `is_wanted` to the program's own. A group that the program has
+/// already is extended.
+pub fn add_commands(mut program: Command, is_wanted: impl Fn(&str) -> bool) -> Command {
+    for entry in OPERATIONS.iter().filter(|entry| entry.metadata.part_of.is_none()) {
+        let new_name = RENAMED.iter().find(|(old, _)| *old == entry.metadata.name).map(|(_, new)| *new);
+        for name in new_name.into_iter().chain([entry.metadata.name]) {
+            if name.split('.').next().is_some_and(&is_wanted) {
+                program = add(program, entry, name, 0);
+            }
         }
-    })
+    }
+    program
 }
 
 fn is_deprecated(name: &str) -> bool {
@@ -157,7 +160,7 @@ mod tests {
 
     #[test]
     fn each_operation_has_one_name_and_a_help() {
-        add_commands(Command::new("stentor")).debug_assert();
+        add_commands(Command::new("stentor"), |_| true).debug_assert();
         for entry in OPERATIONS {
             let name = entry.metadata.name;
             assert_eq!(OPERATIONS.iter().filter(|other| other.metadata.name == name).count(), 1, "{name}");

@@ -1,8 +1,9 @@
 //! The arguments of the commands that need no running server. The others come from the table of operations.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use stentor_admin::cli::add_commands;
 use stentor_admin::inputs::DomainInput;
@@ -22,9 +23,18 @@ pub struct CliArguments {
     pub command: LocalCommand,
 }
 
+/// Parses a command line, which begins with the program's name.
+///
+/// Defining all commands takes longer than running most of them, so it first tries those that the line mentions. The help
+/// and the suggestions for a misspelt command need all of them, and clap returns both as errors.
+pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let mentioned = add_commands(CliArguments::command(), |name| words.iter().any(|word| word == name));
+    mentioned.try_get_matches_from(words).or_else(|_| program().try_get_matches_from(words))
+}
+
 /// The whole command line: these commands, and those of the operations.
 pub(super) fn program() -> clap::Command {
-    let program = add_commands(CliArguments::command());
+    let program = add_commands(CliArguments::command(), |_| true);
     let line = |name: &&str| {
         let about = program.find_subcommand(name).and_then(clap::Command::get_about);
         format!("  {name:13} {}\n", about.map(ToString::to_string).unwrap_or_default())

@@ -42,8 +42,7 @@ use arguments::{CheckCommand, ClusterCommand, GlobalOptions, ScriptCommand, Stor
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    let parsed = program()
-        .try_get_matches()
+    let parsed = arguments::parse(&std::env::args_os().collect::<Vec<_>>())
         .and_then(|matches| Ok((GlobalOptions::from_arg_matches(&matches)?, matches)));
     let (options, matches) = match parsed {
         Ok(parsed) => parsed,

@@ -73,6 +73,31 @@ fn help_has_one_vocabulary() {
 }
 
 #[test]
+fn parsing_only_mentioned_commands_gives_the_same_result() {
+    let others = [
+        "",
+        "--help",
+        "help user",
+        "usr list",
+        "--config room user list --json",
+        "client list juliet@example.org",
+        "backup user",
+        "cluster",
+        "script help",
+        "serve",
+    ];
+    for line in stentor_admin::cli::EXAMPLES.iter().chain(&others) {
+        let words: Vec<_> =
+            std::iter::once("stentor").chain(line.split_whitespace()).map(Into::into).collect();
+        let [found, expected] =
+            [arguments::parse(&words), program().try_get_matches_from(&words)].map(|parsed| {
+                parsed.map(|mut matches| matches.remove_subcommand()).map_err(|error| error.to_string())
+            });
+        assert_eq!(found, expected, "{line}");
+    }
+}
+
+#[test]
 fn command_line_is_parsed_and_validated() {
     program().debug_assert();
     let check = |line: &str, expected: Option<&str>| {
