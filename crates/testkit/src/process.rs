@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// The pause between two checks of a state that sends no event.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The limits of the pause between two checks of a state that sends no event.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(10);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Ports that Linux never assigns automatically: `net.ipv4.ip_local_port_range` begins after them. The
 /// scripts for databases take theirs from 20,000 on, so none of them takes a port that a test has chosen for later.
@@ -137,16 +138,20 @@ pub fn free_address() -> io::Result<SocketAddr> {
 }
 
 /// Calls `poll` repeatedly until it returns a value. `None` if there is none after `deadline`.
+///
+/// A poll may start a process, and so take the CPU from the server that the test waits for. The pause therefore grows: it
+/// is a quarter of the time that has passed.
 pub fn poll_until<T>(deadline: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = Instant::now() + deadline;
+    let start = Instant::now();
     let (_alive, nothing) = mpsc::channel::<()>();
     loop {
         if let Some(value) = poll() {
             return Some(value);
         }
-        if Instant::now() >= end {
+        let waited = start.elapsed();
+        if waited >= deadline {
             return None;
         }
-        let _ = nothing.recv_timeout(POLL_INTERVAL);
+        let _ = nothing.recv_timeout((waited / 4).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX));
     }
 }

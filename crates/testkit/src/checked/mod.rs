@@ -13,7 +13,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, Rlimit, Signal, prlimit};
 use tempfile::TempDir;
@@ -24,7 +23,7 @@ pub use logins::external;
 
 use crate::certificates::{TestCa, write_certificate};
 use crate::client::TIMEOUT;
-use crate::process::built_program;
+use crate::process::{built_program, poll_until};
 use crate::program::{ServerProcess, in_folder};
 
 /// The password of every account in these tests.
@@ -313,12 +312,7 @@ pub fn scaled_count(gate: usize, full: usize) -> usize {
 
 /// Waits until the condition holds.
 pub fn wait_for(what: &str, condition: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !condition() {
-        assert!(begun.elapsed() < TIMEOUT, "waited in vain: {what}");
-        std::thread::yield_now();
-        std::thread::park_timeout(Duration::from_millis(5));
-    }
+    assert!(poll_until(TIMEOUT, || condition().then_some(())).is_some(), "waited in vain: {what}");
 }
 
 fn stentor(folder: &Path, arguments: &[&str]) -> Command {
