@@ -319,8 +319,17 @@ struct LineIndex {
 
 impl LineIndex {
     fn new(text: &str) -> Self {
-        let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).collect();
-        let continuations = (0..text.len()).filter(|offset| !text.is_char_boundary(*offset)).collect();
+        let mut starts = Vec::new();
+        let mut continuations = Vec::new();
+        let mut start = 0;
+        for line in text.split('\n') {
+            let end = start + line.len();
+            starts.push(start);
+            if !line.is_ascii() {
+                continuations.extend((start..end).filter(|offset| !text.is_char_boundary(*offset)));
+            }
+            start = end + 1;
+        }
         Self { length: text.len(), starts, continuations }
     }
 

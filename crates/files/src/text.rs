@@ -72,7 +72,7 @@ impl<R: Read> TextReader<R> {
         self.consumed = 0;
         while self.ready.is_empty() && !self.is_at_end {
             let kept = self.rest.len();
-            self.rest.resize(kept + CHUNK_BYTES, 0);
+            self.rest.extend_from_slice(&[0; CHUNK_BYTES]);
             let read = self.inner.read(self.rest.get_mut(kept..).unwrap_or_default());
             self.rest.truncate(kept + read.as_ref().unwrap_or(&0));
             self.is_at_end = match read {
