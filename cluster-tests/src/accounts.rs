@@ -3,7 +3,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit, Mac};
-use pbkdf2::pbkdf2_hmac_array;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use stentor_testkit::server::DOMAIN;
@@ -51,7 +50,7 @@ fn record(number: u32, collection: &str, key: &str, value: &str) -> Value {
 
 /// The stored credentials for SCRAM-SHA-256 (RFC 7677).
 fn credentials() -> Result<Value, String> {
-    let salted = pbkdf2_hmac_array::<Sha256, 32>(PASSWORD.as_bytes(), SALT, ITERATIONS);
+    let salted = stentor_testkit::scram::salted(PASSWORD, SALT, ITERATIONS);
     let keyed = |text: &[u8]| -> Result<Vec<u8>, String> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&salted).map_err(|e| e.to_string())?;
         mac.update(text);

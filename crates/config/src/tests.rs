@@ -1,4 +1,5 @@
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use proptest::prelude::*;
@@ -455,8 +456,10 @@ proptest! {
     fn damaged_example_causes_no_panic(
         at in 0..EXAMPLE.len(), length in 0..40_usize, put in "[\\[\\]='\"a-z0-9\n.#é]{0,6}",
     ) {
-        let lines: Vec<_> = EXAMPLE.lines().map(|line| uncommented(line).unwrap_or(line)).collect();
-        let mut bytes = lines.join("\n").into_bytes();
+        static ALL_SETTINGS: LazyLock<String> = LazyLock::new(|| {
+            EXAMPLE.lines().map(|line| uncommented(line).unwrap_or(line)).collect::<Vec<_>>().join("\n")
+        });
+        let mut bytes = ALL_SETTINGS.clone().into_bytes();
         let at = at.min(bytes.len());
         let end = (at + length).min(bytes.len());
         bytes.splice(at..end, put.bytes());

@@ -197,5 +197,5 @@ fn try_hold(bytes: &[u8], first: &[u8], held: &HeldBytes) -> bool {
 }
 
 fn contains(bytes: &[u8], text: &[u8]) -> bool {
-    bytes.windows(text.len()).any(|window| window == text)
+    memchr::memmem::find(bytes, text).is_some()
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, KeyInit, Mac};
-use pbkdf2::pbkdf2_hmac_array;
+use ring::pbkdf2;
 use sha2::{Digest, Sha256};
 
 use crate::client::TestClient;
@@ -91,11 +91,17 @@ pub fn finish(challenge: &str, local: &str, password: &str, binding: &ClientChan
 }
 
 /// Derives the salted password once, as clients do that log in repeatedly (RFC 5802 5.1).
-fn salted(password: &str, salt: &[u8], iterations: u32) -> [u8; 32] {
+pub fn salted(password: &str, salt: &[u8], iterations: u32) -> [u8; 32] {
     type SaltedPasswordKey = (String, Vec<u8>, u32);
     static KNOWN: Mutex<BTreeMap<SaltedPasswordKey, [u8; 32]>> = Mutex::new(BTreeMap::new());
     let mut known = KNOWN.lock();
-    let derive = || pbkdf2_hmac_array::<Sha256, 32>(password.as_bytes(), salt, iterations);
+    // The crate `pbkdf2` is generic, and would be compiled here, without optimisation.
+    let derive = || {
+        let mut salted = [0; 32];
+        let iterations = iterations.try_into().expect("the server asks for at least one iteration");
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, salt, password.as_bytes(), &mut salted);
+        salted
+    };
     *known.entry((password.to_owned(), salt.to_owned(), iterations)).or_insert_with(derive)
 }
 

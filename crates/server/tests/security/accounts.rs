@@ -143,7 +143,7 @@ fn stored_credentials(server: &CheckedServer) {
             } else if kind.is_file() {
                 files += 1;
                 let bytes = std::fs::read(entry.path()).unwrap();
-                let found = bytes.windows(PASSWORD.len()).any(|window| window == PASSWORD.as_bytes());
+                let found = memchr::memmem::find(&bytes, PASSWORD.as_bytes()).is_some();
                 assert!(!found, "a password in {}", entry.path().display());
             }
         }

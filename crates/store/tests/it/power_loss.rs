@@ -81,6 +81,10 @@ fn commit(backend: &mut dyn StoreBackend, id: u64) {
 fn used(journal: &Path) -> u64 {
     let mut bytes = Vec::new();
     File::open(journal).unwrap().read_to_end(&mut bytes).unwrap();
+    // Most of it is zeros, which unoptimised code is slow to skip one by one.
+    while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
+        bytes.truncate(rest.len());
+    }
     bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
 }
 

@@ -225,7 +225,10 @@ proptest! {
 
     #[test]
     fn address_like_text(
-        text in "(\\PC{0,4}@)?([a-z]{1,3}|xn--[a-z0-9-]{1,6}|\\p{L}\\p{M}?){1,2}[.。]?\\p{L}{0,3}[.。]?(/\\PC{1,4})?",
+        // A plain string as the strategy would be compiled again for each case.
+        text in proptest::string::string_regex(
+            "(\\PC{0,4}@)?([a-z]{1,3}|xn--[a-z0-9-]{1,6}|\\p{L}\\p{M}?){1,2}[.。]?\\p{L}{0,3}[.。]?(/\\PC{1,4})?",
+        ).unwrap(),
     ) {
         fuzz::address(text.as_bytes());
     }

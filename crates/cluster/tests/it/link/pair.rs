@@ -1,7 +1,6 @@
 //! Two ends of a link, the pipes between them, and a clock that jumps.
 
 use bytes::{Bytes, BytesMut};
-use std::collections::VecDeque;
 use stentor_cluster::PeerMessage;
 use stentor_cluster::link::{CreditCost, Link, LinkEvent, LinkFullError, LinkSettings};
 use stentor_cluster::wire::{FrameClass, FramePayload, LinkHello, WireVersion, encode};
@@ -12,7 +11,7 @@ use stentor_engine::MemberId;
 pub(crate) struct LinkEnd {
     pub link: Link,
     /// Bytes that this end has written and the other has not read yet.
-    pipe: VecDeque<u8>,
+    pipe: BytesMut,
     /// The greeting of an incoming connection, until it is complete.
     greeting: Option<BytesMut>,
     pub sent: [Vec<u64>; 2],
@@ -37,7 +36,7 @@ pub(crate) fn settings(me: u64, peer: u64) -> LinkSettings {
 fn end(me: u64, peer: u64) -> LinkEnd {
     LinkEnd {
         link: Link::new(0, settings(me, peer), me),
-        pipe: VecDeque::new(),
+        pipe: BytesMut::new(),
         greeting: None,
         sent: [Vec::new(), Vec::new()],
         received: [Vec::new(), Vec::new()],
@@ -82,7 +81,7 @@ impl LinkPair {
             let mut out = Vec::new();
             self.ends[index].link.poll_transmit(self.now, 4_096, &mut out);
             if self.is_connected {
-                self.ends[index].pipe.extend(out.iter().flatten());
+                self.ends[index].pipe.extend_from_slice(&out.concat());
             }
         }
     }
@@ -113,7 +112,7 @@ impl LinkPair {
     /// Lets an end read at most this many bytes.
     pub(crate) fn read(&mut self, index: usize, bytes: usize) {
         let pipe = &mut self.ends[1 - index].pipe;
-        let piece: BytesMut = pipe.drain(..bytes.min(pipe.len())).collect::<Vec<u8>>()[..].into();
+        let piece = pipe.split_to(bytes.min(pipe.len()));
         if piece.is_empty() {
             return;
         }
