@@ -92,6 +92,12 @@ need_rust() {
     done
 }
 
+# with_huge_pages COMMAND...: runs a build in which rustc's allocator uses transparent huge pages, and keeps freed memory.
+# That saves up to a tenth of the CPU time and takes a tenth more memory, so builds on small servers do without it.
+with_huge_pages() {
+    MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always,dirty_decay_ms:-1} "$@"
+}
+
 # compile_server [FLAG...]: compiles target/quick/stentor, and says what to expect.
 compile_server() {
     local engine=(--features scripts) WITHOUT_SCRIPTS=
