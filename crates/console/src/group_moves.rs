@@ -89,7 +89,7 @@ impl MovableGroups {
         let mut values = Vec::new();
         let mut targets = HashSet::new();
         let mut staying = Vec::new();
-        for entry in self.entries.iter().filter(|entry| entry.size > 0) {
+        for entry in &self.entries {
             let next = next_name(&entry.name).and_then(|name| Some((self.address_of(&name).ok()?, name)));
             match next {
                 Some((address, name)) => {
@@ -99,7 +99,7 @@ impl MovableGroups {
                 None => staying.push(entry),
             }
         }
-        staying.retain(|entry| targets.contains(&entry.group));
+        staying.retain(|entry| entry.size > 0 && targets.contains(&entry.group));
         let names: Vec<&str> = staying.iter().map(|entry| entry.name.as_str()).collect();
         let warning = (!names.is_empty()).then(|| NoticeBox {
             lead: format!("No next class for {}.", names.join(", ")),
@@ -142,7 +142,8 @@ impl MovableGroups {
                 ("_domain", self.domain.clone()),
                 ("_back", back.clone()),
             ],
-            rows: self.entries.iter().filter(|entry| entry.size > 0).map(row).collect(),
+            // A group without members can have invited or deleted people.
+            rows: self.entries.iter().map(row).collect(),
             names: self.entries.iter().map(|entry| entry.name.clone()).collect(),
             offers_force: false,
             stops_on_warning: values.contains(STOP_FIELD) || !values.contains("_proof"),

@@ -149,6 +149,7 @@ fn every_class_moves_up_once() {
     let form =
         admin.follow(&admin.follow(&admin.open("accounts"), "Move whole groups"), "Fill in the next classes");
     assert!(form.contains("No next class for Class 11a."), "{form}");
+    assert!(form.contains("to:leavers@example.org"), "a group without members lacks a row: {form}");
     assert!(admin.refusal(&form, "to:11a@example.org=Alumni").contains("There is no group “Alumni”"));
     assert!(admin.refusal(&form, "to:11a@example.org=class+9a").contains("in a circle"));
     assert_eq!(classes(), ["ann", "bob", "cem", ""]);
