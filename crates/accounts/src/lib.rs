@@ -12,7 +12,7 @@
 //! | `user/account/` | creation and removal, devices and their tokens, guests, invitations, password reset links |
 //! | `user/sessions/` | resource binding, stream management, reattaching after a takeover or a restart |
 //! | `user/stream_order/` | in-order processing of a client's stanzas (`docs/decisions/0050-stanza-order.md`) |
-//! | `user/boundaries/` | sealed tenants and restricted accounts (`docs/decisions/0053-boundaries.md`) |
+//! | `user/boundaries/` | sealed tenants, hosts without direct chats, and restricted accounts (`docs/decisions/0053-boundaries.md`) |
 //! | `user/contacts/` | roster, subscriptions, presence, blocking |
 //! | `user/messages/` | sending, offline messages, delivery to clients, carbons, the archive (MAM) |
 //! | `user/rooms/` | the user's side of rooms; `user/rooms/xep_0410_remote_rooms/` monitors rooms on other servers |

@@ -64,6 +64,8 @@ pub struct HostConfig {
     pub users_delete_account: bool,
     /// True if nothing passes between this host and the hosts of other tenants.
     pub sealed: bool,
+    /// True if clients can write to other people outside of rooms.
+    pub direct_chats: bool,
     /// True if clients may log in without an account (XEP-0175).
     pub anonymous: bool,
     /// True if the server refuses a new account name that looks like the name of an existing account.
@@ -115,6 +117,7 @@ impl Default for HostConfig {
             users_invite: false,
             users_delete_account: true,
             sealed: false,
+            direct_chats: true,
             anonymous: false,
             refuse_lookalikes: false,
             removed_name_days: 36_500,
@@ -179,6 +182,7 @@ impl ConfigSection for HostConfig {
             &FieldBinding(|host: &mut Self| &mut host.users_delete_account, BoolRule),
         ),
         live("sealed", &FieldBinding(|host: &mut Self| &mut host.sealed, BoolRule)),
+        live("direct_chats", &FieldBinding(|host: &mut Self| &mut host.direct_chats, BoolRule)),
         live("anonymous", &FieldBinding(|host: &mut Self| &mut host.anonymous, BoolRule)),
         live("refuse_lookalikes", &FieldBinding(|host: &mut Self| &mut host.refuse_lookalikes, BoolRule)),
         live(

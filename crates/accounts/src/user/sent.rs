@@ -158,7 +158,8 @@ impl User {
         if let Err(condition) = protocol::strip(&mut stanza) {
             return self.reject(index, &stanza, condition, effects);
         }
-        if let Some(error) = self.check_guards(StanzaDirection::Sent, &stanza) {
+        let refusal = self.check_guards(StanzaDirection::Sent, &stanza);
+        if let Some(error) = refusal.or_else(|| self.check_direct_chat(&stanza)) {
             self.record_uncopied(&stanza);
             return self.reject_message(now, index, &stanza, self.should_store(&stanza), error, effects);
         }

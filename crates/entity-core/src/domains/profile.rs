@@ -24,6 +24,8 @@ pub struct HostProfile {
     pub has_provider: bool,
     /// True if nothing passes between the host and the hosts of other tenants.
     pub is_sealed: bool,
+    /// True if clients can write to other people outside of rooms.
+    pub has_direct_chats: bool,
     /// True if the host accepts guests, who have no account (XEP-0175).
     pub has_guests: bool,
     /// True if the host has a room service.
@@ -41,7 +43,7 @@ pub struct HostProfile {
     pub uploads: UploadLimits,
 }
 
-/// A host that stores messages, has rooms and nodes, and lets users delete their accounts. Everything else is off.
+/// A host that stores messages, has direct chats, rooms and nodes, and lets users delete their accounts. Everything else is off.
 impl Default for HostProfile {
     fn default() -> Self {
         Self {
@@ -55,6 +57,7 @@ impl Default for HostProfile {
             removed_name_days: 36_500,
             has_provider: false,
             is_sealed: false,
+            has_direct_chats: true,
             has_guests: false,
             has_rooms: true,
             room_creators: RoomCreators::default(),

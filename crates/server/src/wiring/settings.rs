@@ -129,6 +129,7 @@ fn profile(host: &HostConfig) -> HostProfile {
         removed_name_days: host.removed_name_days,
         has_provider: host.login.has_provider(),
         is_sealed: host.sealed,
+        has_direct_chats: host.direct_chats,
         has_guests: host.anonymous,
         has_rooms: host.rooms,
         room_creators: host.room_creators,

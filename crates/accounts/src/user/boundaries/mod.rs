@@ -3,8 +3,9 @@
 //! An address beyond a boundary is treated like one that the account has blocked ([`User::is_blocked`]). So all that
 //! respects a block also respects a boundary: delivery, presence, personal nodes, room subscriptions and push.
 //! Between two accounts of one domain, the address does not show the boundary. There the recipient decides
-//! ([`sender_groups`]).
+//! ([`sender_groups`]). A host can also forbid all direct chats ([`direct_chats`]).
 
+mod direct_chats;
 mod refresh;
 mod restricted;
 mod sender_groups;

@@ -37,6 +37,7 @@ mod settings;
 mod subscribers;
 mod takeovers;
 mod voice;
+mod without_direct_chats;
 
 use stentor_scenarios::Scenario;
 

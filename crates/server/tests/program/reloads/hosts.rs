@@ -15,6 +15,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     }),
     ("host.users_invite", "true", invitation_has_an_account),
     ("host.users_delete_account", "false", |fixture| !deletes_own_account(fixture)),
+    ("host.direct_chats", "false", only_backend_writes_directly),
     ("host.anonymous", "true", guest_is_served),
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
     ("host.removed_name_days", "0", removed_name_is_free),
@@ -158,6 +159,15 @@ fn replays_read_message(fixture: &ReloadFixture) -> bool {
     client.send("</stream:stream>");
     client.read_to_end();
     replayed.contains("<body>known</body>")
+}
+
+fn only_backend_writes_directly(fixture: &ReloadFixture) -> bool {
+    let writer = "writer@example.org";
+    fixture.server.ensure_account(writer);
+    fixture.server.run_json(&["message", "send", writer, "away@example.org", "from the backend"]);
+    let mut client = TestClient::bound(&fixture.server, address("live writer"), &format!("{writer}/a"));
+    let call = "<jingle xmlns='urn:xmpp:jingle:1'/>";
+    send_iq(&mut client, "away@example.org/phone", "set", call).contains("<forbidden ")
 }
 
 fn lookalike_is_refused(fixture: &ReloadFixture) -> bool {
