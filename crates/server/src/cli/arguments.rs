@@ -199,6 +199,19 @@ pub struct InitArguments {
     /// The folder to write to. It is created if it does not exist [default: the folder of --config, or this folder]
     #[arg(long)]
     pub folder: Option<PathBuf>,
+    /// What the server is for
+    #[arg(long = "for", value_name = "USE", value_enum, default_value_t)]
+    pub purpose: ServerPurpose,
+}
+
+/// The use for which `stentor init` writes a configuration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum ServerPurpose {
+    /// People with passwords and standard chat apps
+    #[default]
+    People,
+    /// Your own app, whose backend signs the logins and creates the rooms. It also writes the keys for that backend
+    App,
 }
 
 /// `stentor setup`

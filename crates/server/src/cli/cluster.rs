@@ -246,15 +246,7 @@ fn sign_member_certificate(
 
 /// A line with a gossip key, for the file of keys.
 pub(super) fn gossip_line() -> Result<Zeroizing<String>, CliError> {
-    let mut key = Zeroizing::new([0; 32]);
-    let filled = getrandom::fill(&mut *key);
-    filled.map_err(|error| {
-        CliError::new(
-            ControlErrorKind::Fault,
-            format!("could not create the key: {error}. Check the system's random number source"),
-        )
-    })?;
-    Ok(Zeroizing::new(STANDARD.encode(*key) + "\n"))
+    Ok(Zeroizing::new(STANDARD.encode(*files::random_key()?) + "\n"))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::CliError;
+use zeroize::Zeroizing;
 
 /// How long a certificate from these commands is valid. People trust it by its fingerprint or its file, and would
 /// have to do so again with each new one.
@@ -29,6 +30,18 @@ pub(super) fn ensure_absent<'a>(
     let mut lines: Vec<_> = existing.iter().map(|file| format!("{}: exists", file.display())).collect();
     lines.push(format!("existing files are not overwritten: move them away, or {hint}"));
     Err(CliError::new(ControlErrorKind::Conflict, lines.join("\n")))
+}
+
+/// The bytes of a new secret key.
+pub(super) fn random_key() -> Result<Zeroizing<[u8; 32]>, CliError> {
+    let mut key = Zeroizing::new([0; 32]);
+    getrandom::fill(&mut *key).map_err(|error| {
+        CliError::new(
+            ControlErrorKind::Fault,
+            format!("could not create the key: {error}. Check the system's random number source"),
+        )
+    })?;
+    Ok(key)
 }
 
 /// Creates a folder that only its owner may enter. An existing one is not changed.

@@ -1,5 +1,7 @@
 //! `stentor init`: a configuration, a data folder and self-signed certificates.
 
+mod app;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -11,10 +13,10 @@ use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
 use stentor_config::limits::SOCKET_PATH_BYTES_MAX;
 
-use super::arguments::InitArguments;
+use super::arguments::{InitArguments, ServerPurpose};
 use super::files::{CLOCK_TOLERANCE, VALIDITY, create_private_folder, ensure_absent, write};
 
-/// The commented example, from which every configuration is made.
+/// The commented example, from which the configuration for people is made.
 const EXAMPLE: &str = include_str!("../../../../config/stentor.toml");
 
 /// The domain in the example.
@@ -50,9 +52,15 @@ pub(super) fn run(
         .iter()
         .flat_map(|domain| ["crt", "key"].map(|ending| certificate_file(folder, domain, ending)))
         .collect();
-    ensure_absent(std::iter::once(&config).chain(&certificates), "choose another folder with --folder")?;
+    let (text, keys) = match arguments.purpose {
+        ServerPurpose::People => (configuration(&domains), Vec::new()),
+        ServerPurpose::App => (app::configuration(&domains), app::keys()?),
+    };
+    let keys: Vec<_> = keys.into_iter().map(|(name, key)| (folder.join(name), key)).collect();
+    let files = std::iter::once(&config).chain(&certificates).chain(keys.iter().map(|(path, _)| path));
+    ensure_absent(files, "choose another folder with --folder")?;
     stentor_files::create_folder(folder, 0o777).map_err(|error| CliError::for_file(folder, &error))?;
-    write(&config, 0o644, configuration(&domains).as_bytes())?;
+    write(&config, 0o644, text.as_bytes())?;
     for private in [folder.join("data"), folder.join("certificates")] {
         create_private_folder(&private)?;
     }
@@ -64,6 +72,10 @@ pub(super) fn run(
             write(&path, mode, text.as_bytes())?;
             written.push(path);
         }
+    }
+    for (path, key) in keys {
+        write(&path, 0o600, key.as_bytes())?;
+        written.push(path);
     }
     let data = serde_json::json!({
         "config": config.display().to_string(),

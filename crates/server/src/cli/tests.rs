@@ -169,9 +169,13 @@ fn usage_error_is_reported_like_other_failures() {
 
 /// A folder made by `stentor init` for these domains.
 fn initialised(domains: &[&str]) -> tempfile::TempDir {
+    initialised_for(arguments::ServerPurpose::People, domains)
+}
+
+fn initialised_for(purpose: arguments::ServerPurpose, domains: &[&str]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let domains = domains.iter().map(|domain| (*domain).to_owned()).collect();
-    let arguments = arguments::InitArguments { domains, folder: Some(folder.path().to_owned()) };
+    let arguments = arguments::InitArguments { domains, folder: Some(folder.path().to_owned()), purpose };
     init::run(&arguments, None, &CliOutput { is_json: true }).expect("initialised");
     folder
 }
@@ -207,9 +211,35 @@ fn created_configuration_is_valid() {
     let again = arguments::InitArguments {
         domains: vec!["other".to_owned()],
         folder: Some(folder.path().to_owned()),
+        purpose: arguments::ServerPurpose::People,
     };
     let failure = init::run(&again, None, &CliOutput { is_json: true }).expect_err("nothing is written over");
     assert!(failure.message.contains("stentor.toml"), "{}", failure.message);
+}
+
+#[test]
+fn configuration_for_an_app_is_valid_and_closes_each_domain_alike() {
+    let folder = initialised_for(arguments::ServerPurpose::App, &["example.org", "bücher.example"]);
+    assert_eq!(load(folder.path(), SystemTime::now()), Ok(vec![]));
+    let config = Config::load(&folder.path().join("stentor.toml"), &[], SystemTime::now()).unwrap().config;
+    let profiles = config.profiles.iter().map(|profile| &profile.settings);
+    let domains: Vec<_> = config.hosts.iter().chain(profiles).collect();
+    assert_eq!(domains.len(), 3);
+    for domain in domains {
+        assert!(domain.sealed && domain.login.has_provider());
+        assert!(!domain.direct_chats && !domain.users_delete_account && !domain.pubsub);
+        assert_eq!(domain.room_creators, stentor_entity_core::RoomCreators::Operator);
+    }
+    assert!(!config.federation.enabled);
+    let ports = [&config.listen.c2s, &config.listen.c2s_tls, &config.web.listen, &config.admin.listen];
+    assert!(ports.into_iter().flatten().all(|address| address.ip().is_loopback()));
+
+    let other = initialised_for(arguments::ServerPurpose::App, &["localhost"]);
+    for name in ["jwt.secret", "webhook.secret", "web-push.key"] {
+        let [one, other] = [&folder, &other].map(|folder| folder.path().join(name));
+        assert_eq!(std::fs::metadata(&one).unwrap().permissions().mode() & 0o777, 0o600);
+        assert_ne!(std::fs::read(one).unwrap(), std::fs::read(other).unwrap());
+    }
 }
 
 #[test]
