@@ -3,8 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{DISABLED, collection};
+use stentor_engine::{EntityCommand, EntityKey};
 use stentor_xmpp::BareJid;
 
 use super::tokens::limit;
@@ -111,13 +110,6 @@ pub struct AdministratorEntry {
     pub is_disabled: bool,
 }
 
-/// Reads the store, so that a list loads no account.
-async fn is_disabled(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
-    let disabled = StoreQuery::Record { collection: collection::STATE, key: DISABLED.into() };
-    let results = context.read(EntityKey::User(jid.clone()), vec![disabled]).await?;
-    Ok(matches!(results.as_slice(), [QueryResult::Record(Some(_))]))
-}
-
 impl Operation for List {
     const METADATA: OperationMetadata =
         OperationMetadata::new("admin.list", AdminRole::Administer, OperationEffect::Reads);
@@ -149,7 +141,7 @@ impl Operation for List {
                     since,
                     expires: grant.scope.expires.map(AdminContext::timestamp),
                     has_second_factor: context.second_factor_since(jid).await?.is_some(),
-                    is_disabled: is_disabled(context, jid).await?,
+                    is_disabled: context.disabled_record(jid).await?.is_some(),
                 });
             }
             let has_more = listed.len() == CONTROL_PAGE_ENTRIES_MAX;

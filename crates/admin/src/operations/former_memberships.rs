@@ -156,8 +156,7 @@ async fn adopt_deleted_accounts(context: &AdminContext) -> OperationResult<()> {
 /// Makes a group refresh each member whose stored state differs from the account's.
 async fn refresh_states(context: &AdminContext, group: &BareJid) -> OperationResult<()> {
     let Some(stored) = existing_group(context, group).await? else { return Ok(()) };
-    let accounts: Vec<BareJid> =
-        stored.members().filter_map(|(local, _)| BareJid::new(Some(local), group.domain()).ok()).collect();
+    let accounts = stored.accounts(group.domain());
     let mut outdated = Vec::new();
     for account in context.resolve_members(group, &Vec::from_iter(&accounts)).await?.into_iter().flatten() {
         if stored.member(&account.local).is_some_and(|member| member.state != account.state) {

@@ -43,7 +43,7 @@ impl ChangeMany {
 
     /// Refuses a group that cannot be changed as requested.
     async fn check(&self, context: &AdminContext, group: &GroupJid) -> OperationResult<()> {
-        let is_directory = context.group(group).await?.head.is_directory;
+        let is_directory = context.group_head(group).await?.is_directory;
         if !self.room {
             return Ok(());
         }

@@ -249,7 +249,7 @@ impl Operation for MoveAll {
         // One move at a time, so that the progress says where a retry has to continue.
         for (from, to) in remaining {
             let step = async {
-                report.changed += context.group(from).await?.head.listed_size();
+                report.changed += context.group_head(from).await?.listed_size();
                 plan_moves(context, domain, &[(from, to)], &invitations).await?.apply(context).await?;
                 invitations.move_to(context, from, to).await
             };
@@ -308,9 +308,7 @@ async fn require_rights_over_members(
     if caller.has_rights(AdminRole::Administer, None) {
         return Ok(());
     }
-    let members: Vec<BareJid> =
-        stored.members().filter_map(|(local, _)| BareJid::new(Some(local), domain).ok()).collect();
-    for batch in members.chunks(WALK_PAGE_SIZE) {
+    for batch in stored.accounts(domain).chunks(WALK_PAGE_SIZE) {
         try_join_all(batch.iter().map(|member| context.require_rights_over(caller, member))).await?;
     }
     Ok(())

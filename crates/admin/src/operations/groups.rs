@@ -36,7 +36,7 @@ pub struct GroupSize {
 
 impl GroupSize {
     async fn read(context: &AdminContext, group: &GroupJid, warnings: Vec<String>) -> OperationResult<Self> {
-        let head = context.group(group).await?.head;
+        let head = context.group_head(group).await?;
         Ok(Self {
             group: group.to_string(),
             members: head.listed_size(),
@@ -342,7 +342,7 @@ impl Change {
         let flags = self.flags();
         // A directory has no say in the restriction, so that can be changed for its groups too.
         let is_only_restriction = self.name.is_none() && has_room.is_none() && flags.has_everybody.is_none();
-        let is_directory = is_only_restriction && context.group(&self.group).await?.head.is_directory;
+        let is_directory = is_only_restriction && context.group_head(&self.group).await?.is_directory;
         let edit = GroupEdit::Configure { name: self.name.clone(), has_room };
         context.change_group_with_flags(&self.group, is_directory, edit, flags).await?;
         if self.restricted {

@@ -245,7 +245,7 @@ impl Invite {
                 )));
             }
             let id = group.local().unwrap_or_default();
-            let head = context.group(group).await?.head;
+            let head = context.group_head(group).await?;
             if head.is_directory {
                 return Err(source_conflict_error(group, false));
             }

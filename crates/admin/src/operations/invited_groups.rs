@@ -120,7 +120,7 @@ impl GroupInvitations {
             return Ok(None);
         }
         for (from, _) in moves {
-            let head = context.group(from).await?.head;
+            let head = context.group_head(from).await?;
             if self.all.iter().any(|invitation| is_invited_to(invitation, from, &head)) {
                 return Ok(Some(
                     "unused invitations keep their old groups, because the upgrade is not finished"
@@ -141,8 +141,8 @@ impl GroupInvitations {
         if !self.can_move {
             return Ok(());
         }
-        let source = context.group(from).await?.head;
-        let target = group_reference(to.local().unwrap_or_default(), &context.group(to).await?.head);
+        let source = context.group_head(from).await?;
+        let target = group_reference(to.local().unwrap_or_default(), &context.group_head(to).await?);
         let mut changed = Vec::new();
         for invitation in self.all.iter_mut().filter(|invitation| is_invited_to(invitation, from, &source)) {
             let mut references = Vec::new();

@@ -107,9 +107,8 @@ pub(super) async fn matching_members(
     }
     let stored = context.group(group).await?;
     let after = after.and_then(BareJid::local).unwrap_or_default();
-    let following = stored.members().map(|(local, _)| local.as_str()).filter(|local| *local > after);
-    let members: Vec<BareJid> =
-        following.filter_map(|local| BareJid::new(Some(local), group.domain()).ok()).collect();
+    let mut members = stored.accounts(group.domain());
+    members.retain(|member| member.local() > Some(after));
     let mut found = Vec::new();
     for batch in members.chunks(WALK_PAGE_SIZE) {
         found.extend(matching(context, batch, filter).await?);

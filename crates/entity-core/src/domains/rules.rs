@@ -34,12 +34,8 @@ pub struct HostRules {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lists: BTreeMap<String, BTreeSet<u64>>,
     /// When the lists last changed, in milliseconds since 1970 UTC.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub revision: u64,
-}
-
-fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 fn hash_prefix(hash: &[u8]) -> u64 {

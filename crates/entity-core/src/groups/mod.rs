@@ -8,10 +8,12 @@ mod change;
 mod delivery;
 mod entity;
 mod group;
+mod moves;
 mod records;
 
 pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, GroupFlags, NewGroupMember};
 pub use entity::GroupService;
+pub use moves::{MoveStep, move_order};
 pub use records::{
     ACCOUNT_RECORD, GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, MemberState, ROOM_RECORD,
     RoomClaim, StoredGroup, account_created_at, account_query, is_room_free, restricting_groups,

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
 use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_xmpp::BareJid;
 
 /// One record for each group, under its id.
 pub const GROUP_RECORDS: Collection = Collection("groups");
@@ -57,10 +58,10 @@ pub struct GroupRecord {
     /// The number of members, in any state.
     pub size: usize,
     /// The number of members that are [`MemberState::Disabled`].
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) disabled: usize,
     /// The number of members that are [`MemberState::Deleted`].
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) deleted: usize,
     /// The import that has made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +75,7 @@ pub struct GroupRecord {
     /// The last version that concerns all active members.
     pub(super) changed: u64,
     /// The last version that concerns all dormant members. They have no contacts, so other members are no concern.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) dormant_changed: u64,
     /// The last version after which the room needs the name and all members.
     pub(super) room_changed: u64,
@@ -115,10 +116,6 @@ impl GroupRecord {
         let for_all = if member.state.is_active() { self.changed } else { self.dormant_changed };
         for_all.max(member.changed)
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 /// The state of a membership, which follows that of the account. Below format level 6, each member is active.
@@ -237,6 +234,11 @@ impl StoredGroup {
     /// The members in any state, by localpart.
     pub fn members(&self) -> impl Iterator<Item = (&String, &MemberRecord)> {
         self.members.iter().filter(|(_, member)| !member.has_left)
+    }
+
+    /// The addresses of the members in any state. `domain` is the group's.
+    pub fn accounts(&self, domain: &str) -> Vec<BareJid> {
+        self.members().filter_map(|(local, _)| BareJid::new(Some(local), domain).ok()).collect()
     }
 
     /// The members that are not deleted, by localpart.

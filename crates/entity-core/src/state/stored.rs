@@ -34,8 +34,8 @@ pub fn encode_sorted(value: &impl Serialize) -> String {
 }
 
 /// True for a number that `skip_serializing_if` leaves out of a record.
-pub fn is_zero(number: &u64) -> bool {
-    *number == 0
+pub fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 /// Decodes a JSON value that has passed [`validate`]. `None` if it is damaged.

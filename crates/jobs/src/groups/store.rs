@@ -18,6 +18,13 @@ fn not_found(group: &BareJid) -> ControlError {
     ControlError::not_found(format!("there is no group {group}; `stentor group list` shows the groups"))
 }
 
+fn unreadable(group: &BareJid) -> ControlError {
+    ControlError::internal(format!(
+        "the record of the group {group} cannot be read; run `stentor store check`, and restore a backup if the \
+         record is damaged"
+    ))
+}
+
 /// Refuses a name of a group or a member that a roster cannot show.
 pub fn check_name(name: &str) -> ControlResult<()> {
     let is_unfit = |character: char| character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}');
@@ -41,12 +48,21 @@ impl JobContext {
         self.require_served(group.domain())?;
         let rows =
             self.read(groups::key(group), StoredGroup::queries(group.local().unwrap_or_default())).await?;
-        StoredGroup::from_rows(&rows).ok_or_else(|| {
-            ControlError::internal(format!(
-                "the record of the group {group} cannot be read; run `stentor store check`, and restore a \
-                 backup if the record is damaged"
-            ))
-        })
+        StoredGroup::from_rows(&rows).ok_or_else(|| unreadable(group))
+    }
+
+    /// The own record of a group that exists. It reads none of the members.
+    pub async fn group_head(&self, group: &BareJid) -> ControlResult<GroupRecord> {
+        self.require_served(group.domain())?;
+        let id = group.local().unwrap_or_default();
+        let query = StoreQuery::Record { collection: GROUP_RECORDS, key: id.into() };
+        let head = match self.read(groups::key(group), vec![query]).await?.pop() {
+            Some(QueryResult::Record(Some(record))) => GroupRecord::parse(&record.value),
+            Some(QueryResult::Record(None)) => Some(GroupRecord::default()),
+            _ => None,
+        };
+        let head = head.ok_or_else(|| unreadable(group))?;
+        if head.exists { Ok(head) } else { Err(not_found(group)) }
     }
 
     /// The records of a group that exists.

@@ -1,31 +1,21 @@
 //! Makes the changes of a plan. If it stops halfway, a new plan for the same input has the remaining ones.
 
-use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX};
-use stentor_xmpp::BareJid;
+use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX, MoveStep, move_order};
 
 use super::{MemberPlan, PlannedGroup, PlannedPerson};
 use crate::operations::restrictions::wait_for_restriction;
-use crate::{AdminContext, ControlError, OperationResult};
+use crate::{AdminContext, OperationResult};
 
 impl MemberPlan {
-    /// Changes each group at most twice. People join before they leave, so a failure loses nobody, and nobody is ever
-    /// outside all groups that restrict them.
+    /// Changes each group at most twice.
     pub(in crate::operations) async fn apply(&self, context: &AdminContext) -> OperationResult<()> {
         self.check_sizes()?;
-        let (fitting, crowded): (Vec<&PlannedGroup>, Vec<&PlannedGroup>) = self
-            .groups
-            .values()
-            .partition(|group| group.stored.head.size + group.joining.len() <= MEMBERS_MAX);
-        for group in &fitting {
-            self.add_members(context, group).await?;
-        }
-        // A full group has to lose members first. They have joined their other groups by now.
-        for group in crowded {
-            remove_members(context, group).await?;
-            self.add_members(context, group).await?;
-        }
-        for group in fitting {
-            remove_members(context, group).await?;
+        let is_crowded = |group: &&PlannedGroup| group.stored.head.size + group.joining.len() > MEMBERS_MAX;
+        for (step, group) in move_order(self.groups.values(), is_crowded) {
+            match step {
+                MoveStep::Join => self.add_members(context, group).await?,
+                MoveStep::Leave => remove_members(context, group).await?,
+            }
         }
         Ok(())
     }
@@ -36,9 +26,7 @@ impl MemberPlan {
         for change in group.joining.iter().filter_map(|index| self.changes.get(*index)) {
             match &change.person {
                 PlannedPerson::Known(member) => members.push(member.clone()),
-                person => unread.push(
-                    BareJid::new(Some(person.username()), &self.domain).map_err(ControlError::unexpected)?,
-                ),
+                person => unread.push(person.account(&self.domain)?),
             }
         }
         members.extend(context.existing_members(&group.address, &Vec::from_iter(&unread)).await?);

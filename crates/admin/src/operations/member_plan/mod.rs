@@ -1,7 +1,7 @@
 //! The plan for a change of the members of groups. Each operation that adds, removes or moves people makes one.
 //!
 //! Its input is the groups that some people have and get. It reads only those groups, and changes nothing until it is
-//! applied. `warnings.rs` finds its consequences, and `apply.rs` orders its steps.
+//! applied. `warnings.rs` finds its consequences, and `apply.rs` takes its steps.
 
 mod apply;
 mod warnings;
@@ -13,7 +13,7 @@ use stentor_xmpp::BareJid;
 
 use super::group_names::group_address;
 use super::user_groups::existing_group;
-use crate::{AdminContext, OperationResult};
+use crate::{AdminContext, ControlError, OperationResult};
 
 pub(super) use warnings::check_warnings;
 
@@ -33,6 +33,10 @@ impl PlannedPerson {
             Self::Known(member) => &member.local,
             Self::Listed(username, _) | Self::Invited(username) => username,
         }
+    }
+
+    fn account(&self, domain: &str) -> OperationResult<BareJid> {
+        BareJid::new(Some(self.username()), domain).map_err(ControlError::unexpected)
     }
 
     fn state(&self) -> MemberState {

@@ -126,9 +126,7 @@ impl MemberPlan {
         context: &AdminContext,
         change: &MemberChange,
     ) -> OperationResult<Vec<String>> {
-        let account =
-            BareJid::new(Some(change.person.username()), &self.domain).map_err(ControlError::unexpected)?;
-        context.restricting_groups(&account).await
+        context.restricting_groups(&change.person.account(&self.domain)?).await
     }
 }
 
