@@ -128,6 +128,20 @@ pub(crate) enum AccessModel {
     Whitelist,
 }
 
+/// One of the two restricted groups that each account can be in. It is their only member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    Lower,
+    Upper,
+}
+
+/// The groups that a move or a spreadsheet gives to an account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub is_in_sales: bool,
+    pub class: Option<Class>,
+}
+
 /// One step of a scenario. An action with `is_on` also has an inverse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
@@ -168,10 +182,21 @@ pub(crate) enum Action {
         account: Person,
         is_on: bool,
     },
-    /// The account becomes the only member of a restricted group, or leaves it.
+    /// The account joins a restricted group, or leaves it.
     Restrict {
         account: Person,
+        class: Class,
         is_on: bool,
+    },
+    Move {
+        account: Person,
+        to: Placement,
+    },
+    /// A spreadsheet that may have a row for Alice, Bob and Carol. A whole list enables the people that it has, and
+    /// disables the others.
+    Sheet {
+        rows: [Option<Placement>; 3],
+        is_whole_list: bool,
     },
     SetRule {
         rule: Rule,

@@ -1,6 +1,6 @@
 //! Each way across a boundary, with contacts, rooms and subscriptions from before the boundary was drawn.
 
-use crate::actions::{AccessModel, Action, Actor, Content, Rule, Sender};
+use crate::actions::{AccessModel, Action, Actor, Class, Content, Rule, Sender};
 use crate::cast::Person::{Alice, Bob, Tina};
 use crate::cast::{Node, Person, Room};
 use crate::run::{replay, run_all};
@@ -69,7 +69,7 @@ fn nothing_crosses_a_seal_in_either_direction_until_it_is_lifted() {
 
 #[test]
 fn restricted_account_reaches_only_its_groups() {
-    let restrict = |is_on| vec![Action::Restrict { account: Bob, is_on }];
+    let restrict = |is_on| vec![Action::Restrict { account: Bob, class: Class::Lower, is_on }];
     let group = |is_on| [Alice, Bob].map(|account| Action::GroupMember { account, is_on }).to_vec();
     for (owner, room) in [(Alice, Room::Lounge), (Tina, Room::Club)] {
         let attempts = attempts(Bob, owner, room);
@@ -97,7 +97,7 @@ fn restriction_holds_while_an_account_is_disabled_or_deleted() {
     for condition in conditions {
         let chat = Action::Chat { by: Sender::Client(Alice.desk()), to: Bob, content: Content::Text };
         let actions = [
-            Action::Restrict { account: Bob, is_on: true },
+            Action::Restrict { account: Bob, class: Class::Lower, is_on: true },
             condition(true),
             chat,
             Action::GroupMember { account: Alice, is_on: true },

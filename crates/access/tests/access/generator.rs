@@ -3,7 +3,9 @@
 //! Each seed uses only some people, rooms and kinds of actions (swarm testing). So its actions concern each other, and
 //! a frequent failure does not hide a rare one.
 
-use crate::actions::{AccessModel, Action, Actor, Address, Affiliation, Content, Rule, Sender, Setting};
+use crate::actions::{
+    AccessModel, Action, Actor, Address, Affiliation, Class, Content, Placement, Rule, Sender, Setting,
+};
 use crate::cast::{Device, Node, Person, Room};
 use crate::model::Model;
 
@@ -34,7 +36,11 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
         is_on: random.chance(50),
     }),
     (50, 3, |random| Action::GroupMember { account: random.person(), is_on: random.chance(70) }),
-    (25, 2, |random| Action::Restrict { account: random.person(), is_on: random.chance(65) }),
+    (25, 2, |random| Action::Restrict {
+        account: random.person(),
+        class: Class::Lower,
+        is_on: random.chance(65),
+    }),
     (15, 1, |random| random.set_rule(Rule::NoStrangers)),
     (15, 1, |random| random.set_rule(Rule::TenantClosed)),
     (15, 2, |random| random.set_rule(Rule::TenantSealed)),
@@ -189,6 +195,15 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
     (30, 1, |random| Action::ExportRoom(random.room())),
 ];
 
+/// The kinds that have several steps, and so take no part in races.
+const PLANS: &[(u64, usize, ActionFactory)] = &[
+    (30, 4, |random| Action::Move { account: random.person(), to: random.placement() }),
+    (20, 2, |random| Action::Sheet {
+        rows: [(); 3].map(|()| random.chance(75).then(|| random.placement())),
+        is_whole_list: random.chance(40),
+    }),
+];
+
 /// The percentage of actions that are kept although the server has to refuse them.
 const REFUSED_PERCENTAGE: u64 = 40;
 
@@ -208,11 +223,7 @@ impl Generator {
             Self { state: seed, kinds: vec![|_| Action::Wait], people: Vec::new(), rooms: Vec::new(), node };
         // Some seeds combine many rules.
         let density = random.pick(&[1, 1, 2, 3]);
-        for (percentage, weight, factory) in KINDS {
-            if random.chance(percentage * density) {
-                random.kinds.extend(std::iter::repeat_n(*factory, *weight));
-            }
-        }
+        random.add_kinds(KINDS, density);
         let room = random.pick(&[Room::Lounge, Room::Lounge, Room::Sales, Room::Club]);
         random.rooms = vec![room, room, room];
         if random.chance(30) {
@@ -230,6 +241,19 @@ impl Generator {
             }
         }
         random
+    }
+
+    pub(crate) fn with_plans(mut self) -> Self {
+        self.add_kinds(PLANS, 1);
+        self
+    }
+
+    fn add_kinds(&mut self, kinds: &[(u64, usize, ActionFactory)], density: u64) {
+        for (percentage, weight, factory) in kinds {
+            if self.chance(percentage * density) {
+                self.kinds.extend(std::iter::repeat_n(*factory, *weight));
+            }
+        }
     }
 
     pub(crate) fn next_action(&mut self, model: &Model) -> Action {
@@ -315,6 +339,11 @@ impl Generator {
         };
         let rare = self.pick(&[Public, Moderated, Password, NonAnonymous, ReadOnly]);
         self.pick(&[MembersOnly, SubscribesMembers, HidesHistory, rare, rare, rare])
+    }
+
+    fn placement(&mut self) -> Placement {
+        let class = self.pick(&[None, None, Some(Class::Lower), Some(Class::Upper)]);
+        Placement { is_in_sales: self.chance(60), class }
     }
 
     fn address(&mut self) -> Address {

@@ -4,6 +4,7 @@
 //! - `cast.rs` and `actions.rs` are the vocabulary, from which `generator.rs` makes scenarios.
 //! - `model/` says what may happen and what must happen. `driver/` makes it happen on the server.
 //! - `run.rs` and `channels.rs` compare the two, and `shrink.rs` shortens a scenario that fails.
+//! - `plans.rs` splits a move or a spreadsheet into its steps.
 //! - `races.rs` lets two actions overlap, with a takeover between them.
 //! - `planted.rs` proves that the checker finds bugs. `regressions.rs` and `boundaries.rs` have scenarios that few
 //!   seeds contain.
@@ -17,6 +18,7 @@ mod channels;
 mod driver;
 mod generator;
 mod model;
+mod plans;
 mod planted;
 mod races;
 mod regressions;

@@ -6,6 +6,7 @@ use crate::channels::{Output, OutputCheck, Violation, removal_from, require};
 use crate::driver::Driver;
 use crate::generator::Generator;
 use crate::model::{Connection, Model, Verdict};
+use crate::plans;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -40,7 +41,7 @@ pub(crate) fn level_of(seed: u64) -> FormatLevel {
 
 /// Runs the random actions of a seed.
 pub(crate) fn run_seed(seed: u64, bugs: InjectedBugs) -> Result<(), Failure> {
-    let mut generator = Generator::new(seed);
+    let mut generator = Generator::new(seed).with_plans();
     let mut run = Run::new(level_of(seed), bugs);
     for _ in 0..ACTIONS_PER_SEED {
         run.step(generator.next_action(&run.model))?;
@@ -96,7 +97,24 @@ impl Run {
         })
     }
 
+    /// Compares the server and the model after each step of an action.
     fn compare(&mut self, action: Action) -> Result<(), Violation> {
+        let Some(wanted) = plans::placements(action) else { return self.compare_step(action) };
+        let restricted = plans::staying_restricted(&self.model, &wanted);
+        for step in plans::steps(action, &wanted) {
+            if !self.model.is_possible(step) {
+                continue;
+            }
+            self.compare_step(step)?;
+            for person in &restricted {
+                let detail = || format!("{person:?} after {step:?}");
+                require(self.driver.is_restricted(*person), "a move interrupts a restriction", detail)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn compare_step(&mut self, action: Action) -> Result<(), Violation> {
         let token = Token(self.actions.len());
         let verdict = self.model.verdict(action);
         let saw_real_jids = viewers_of_real_jids(&self.model);

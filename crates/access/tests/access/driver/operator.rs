@@ -1,7 +1,7 @@
 //! The operator's commands for accounts and groups, and the reading of chat lists and exports.
 
 use super::Driver;
-use crate::actions::Content;
+use crate::actions::{Class, Content};
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
 use stentor_engine::{EntityCommand, LogId, QueryResult, StoreQuery};
@@ -70,7 +70,7 @@ impl Driver {
         self.edit_group(edit);
     }
 
-    pub(super) fn restrict(&mut self, person: Person, is_on: bool) {
+    pub(super) fn restrict(&mut self, person: Person, class: Class, is_on: bool) {
         let local = person.name().to_owned();
         let created =
             groups::account_created_at(&self.scenario.read(person.jid(), &groups::account_query())).unwrap();
@@ -86,9 +86,15 @@ impl Driver {
             GroupFlags { is_restricted: Some(true), ..GroupFlags::default() },
             Box::new(put),
         );
-        let change =
-            GroupChange { id: format!("only-{}", person.name()), is_directory: false, created: None, edit };
+        let id = format!("{class:?}-{}", person.name()).to_lowercase();
+        let change = GroupChange { id, is_directory: false, created: None, edit };
         self.command(groups::key(&bare(person.jid())), change.command());
+    }
+
+    /// True if the account itself knows of a group that restricts it.
+    pub(crate) fn is_restricted(&self, person: Person) -> bool {
+        !groups::restricting_groups(&self.scenario.read(person.jid(), &groups::restriction_query()))
+            .is_empty()
     }
 
     fn edit_group(&mut self, edit: GroupEdit) {

@@ -86,7 +86,7 @@ impl Driver {
                 self.send_iq(by, "set", by.person.jid(), &payload);
             }
             Action::GroupMember { account, is_on } => self.set_group_member(account, is_on),
-            Action::Restrict { account, is_on } => self.restrict(account, is_on),
+            Action::Restrict { account, class, is_on } => self.restrict(account, class, is_on),
             Action::SetRule { rule, is_on } => {
                 let mut rules = model.rules().clone();
                 rules.retain(|other| *other != rule);

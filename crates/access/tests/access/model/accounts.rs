@@ -3,7 +3,7 @@
 use super::chats::{Chat, ChatWith};
 use super::rooms::Participant;
 use super::{Model, Verdict, toggle};
-use crate::actions::{Address, Affiliation, Rule};
+use crate::actions::{Address, Affiliation, Class, Rule};
 use crate::cast::{Device, Domain, Person, Room, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::FormatLevel;
@@ -23,7 +23,8 @@ pub(super) struct Account {
     pub is_disabled: bool,
     /// True if it is deleted, and can be restored.
     pub is_deleted: bool,
-    pub is_restricted: bool,
+    /// Its restricted groups.
+    pub classes: BTreeSet<Class>,
     connections: BTreeMap<Device, Connection>,
     has_push: bool,
     blocked: BTreeSet<Address>,

@@ -23,8 +23,8 @@ impl Model {
             || (self.is_restricted(person) && !is_of_own_group)
     }
 
-    pub(super) fn is_restricted(&self, person: Person) -> bool {
-        self.account(person).is_restricted
+    pub(crate) fn is_restricted(&self, person: Person) -> bool {
+        !self.account(person).classes.is_empty()
     }
 
     /// True if two accounts of one domain need a common group to reach each other, and have none.
@@ -41,8 +41,8 @@ impl Model {
             return self.may_reach(sender, recipient);
         }
         let mut unrestricted = self.clone();
-        unrestricted.account_mut(sender).is_restricted = false;
-        unrestricted.account_mut(recipient).is_restricted = false;
+        unrestricted.account_mut(sender).classes.clear();
+        unrestricted.account_mut(recipient).classes.clear();
         unrestricted.may_reach(sender, recipient)
     }
 

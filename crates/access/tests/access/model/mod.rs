@@ -187,7 +187,9 @@ impl Model {
             Action::Unfriend { by, contact } => self.unfriend(by.person, contact),
             Action::Block { by, address, is_on } => self.block(by.person, address, is_on),
             Action::GroupMember { account, is_on } => self.set_group_member(account, is_on),
-            Action::Restrict { account, is_on } => self.account_mut(account).is_restricted = is_on,
+            Action::Restrict { account, class, is_on } => {
+                toggle(&mut self.account_mut(account).classes, class, is_on)
+            }
             Action::SetRule { rule, is_on } => self.set_rule(rule, is_on),
             Action::Restart { is_crash } => self.restart(is_crash),
             Action::CreateRoom { by, room, owner } => self.create_room(by, room, owner),

@@ -79,9 +79,10 @@ impl Model {
                     && self.has_account(account)
                     && self.group.contains(&account) != is_on
             }
-            Action::Restrict { account, is_on } => {
-                self.is_manageable(account) && self.is_restricted(account) != is_on
+            Action::Restrict { account, class, is_on } => {
+                self.is_manageable(account) && self.account(account).classes.contains(&class) != is_on
             }
+            Action::Move { account, .. } => self.is_manageable(account),
             Action::SetRule { rule, is_on } => self.has_rule(rule) != is_on && self.can_apply(rule),
             Action::Chat { by, to, content } => {
                 let from = by.person();
