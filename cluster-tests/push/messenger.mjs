@@ -6,6 +6,7 @@
 // service worker. A vendor's push service and a click on a notification are not tested.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import puppeteer from "puppeteer-core";
 import { DEADLINE, check, finish, start, stentor, stentorJson, until } from "./trial.mjs";
 import { startWebPush, subscribe } from "./web-push.mjs";
@@ -119,7 +120,7 @@ await check("a wrong password gets no token", async () => {
 
 await check("after a login by token, the list has the group and the contacts", async () => {
   await logIn(alice, "alice", example.password);
-  await shows(alice, "#chats b", ["team", "bob", "carol"]);
+  await shows(alice, "#chats b", ["Team", "Bob Brandt", "Carol Chen"]);
 });
 
 await check("an absent user finds unread counts for a chat and for the group", async () => {
@@ -129,7 +130,7 @@ await check("an absent user finds unread counts for a chat and for the group", a
   await turnTo(alice, "team");
   await write(alice, "The release is ready");
   await logIn(bob, "bob", example.password);
-  await shows(bob, "#chats a", ["team/1/The release is ready", "alice/2/Или ОБЕД в час?", "carol//"]);
+  await shows(bob, "#chats a", ["Team/1/The release is ready", "Alice Ames/2/Или ОБЕД в час?", "Carol Chen//"]);
 });
 
 await check("reading clears the count, also after a reload", async () => {
@@ -139,7 +140,7 @@ await check("reading clears the count, also after a reload", async () => {
   await turnTo(bob, "team");
   await shows(bob, "#chats mark", ["", "", ""]);
   await bob.reload();
-  await shows(bob, "#chats a", ["team//The release is ready", "alice//Или ОБЕД в час?", "carol//"]);
+  await shows(bob, "#chats a", ["Team//The release is ready", "Alice Ames//Или ОБЕД в час?", "Carol Chen//"]);
 });
 
 await check("the group's messages arrive at once, with nobody in its room", async () => {
@@ -153,7 +154,7 @@ await check("the group's messages arrive at once, with nobody in its room", asyn
 await check("a message for another chat raises its count, and markup stays text", async () => {
   await turnTo(bob, "alice");
   await write(bob, MARKUP);
-  await shows(alice, "#chats a:first-child", [`bob/1/${MARKUP}`]);
+  await shows(alice, "#chats a:first-child", [`Bob Brandt/1/${MARKUP}`]);
   await turnTo(alice, "bob");
   await shows(alice, "#messages li:last-child span", [MARKUP]);
   assert.equal(await alice.$("img, #messages b, small b"), null);
@@ -187,12 +188,12 @@ await check("after a lost connection, the page shows what it has missed", async 
 
 await check("a second tab waits for the first", async () => {
   await logIn(carol, "carol", example.password);
-  await shows(carol, "#chats a:first-child", ["team/2/Ship the release today"]);
+  await shows(carol, "#chats a:first-child", ["Team/2/Ship the release today"]);
   const second = await open(carolsBrowser);
   await shows(second, "#status", ["Waiting until the messenger's other tab is closed…"]);
   await carol.close();
   carol = second;
-  await shows(carol, "#chats a:first-child", ["team/2/Ship the release today"]);
+  await shows(carol, "#chats a:first-child", ["Team/2/Ship the release today"]);
 });
 
 await check("with the page closed, the service worker shows a chat's and the group's message", async () => {
@@ -243,7 +244,7 @@ await check("with the page closed, the service worker shows a chat's and the gro
 
 await check("a browser keeps one registration for push, until the user logs out", async () => {
   carol = await open(carolsBrowser);
-  await shows(carol, "#chats a", ["team/3/Cake in the kitchen", "alice/1/Call me", "bob//"]);
+  await shows(carol, "#chats a", ["Team/3/Cake in the kitchen", "Alice Ames/1/Call me", "Bob Brandt//"]);
   await carol.waitForSelector("#notify", { hidden: true });
   assert.equal((await stentorJson("push", "test", "carol@localhost")).entries.length, 1);
   await carol.click("#logout");
@@ -275,7 +276,7 @@ await check("a user deletes a message and a chat, and the other side keeps them"
   await shows(alice, "#messages span", ["Call me"]);
   alice.once("dialog", (dialog) => dialog.accept());
   await alice.click("#delete");
-  await shows(alice, "#chats a:last-child", ["carol//"]);
+  await shows(alice, "#chats a:last-child", ["Carol Chen//"]);
   assert.match((await stentor("archive", "export", "carol@localhost")).output, /Call me.*at four/s);
 });
 
@@ -291,11 +292,49 @@ await check("a new group appears at once with the backend's notice, and a silent
   await shows(alice, "#status", [""]);
 });
 
+await check("a group shows its new name at once, and has no text box while it is closed", async () => {
+  const set = async (/** @type {string[]} */ ...settings) =>
+    assert.equal((await stentor("room", "set", "team@rooms.localhost", ...settings)).code, 0);
+  await turnTo(alice, "team");
+  await set("roomname=Old team", "readonly=1");
+  await shows(alice, "#heading", ["Old team"]);
+  await alice.waitForSelector("#closed", { visible: true });
+  await alice.waitForSelector("#compose", { hidden: true });
+  await set("roomname=Team", "readonly=0");
+  await shows(alice, "#heading", ["Team"]);
+  await alice.waitForSelector("#compose", { visible: true });
+});
+
+await check("the other side gets an attached file by its link", async () => {
+  writeFileSync("Menü 1.txt", "Soup");
+  await turnTo(alice, "bob");
+  const [chooser] = await Promise.all([alice.waitForFileChooser(), alice.click("#attach")]);
+  await chooser.accept(["Menü 1.txt"]);
+  await shows(bob, "#messages a", ["Menü 1.txt"]);
+  const link = await bob.$eval("#messages a", (it) => it.href);
+  assert.equal(await (await fetch(link)).text(), "Soup");
+  await shows(alice, "#chats a:first-child", ["Bob Brandt//Menü 1.txt"]);
+});
+
+await check("a link to a script is no file, and only its author corrects a message", async () => {
+  const send = async (/** @type {string} */ from, /** @type {string} */ to, /** @type {string} */ id, /** @type {string} */ content) => {
+    const message = `<message to='${to}@localhost' type='chat' id='${id}'>${content}</message>`;
+    assert.equal((await stentor("stanza", "send", `${from}@localhost`, message)).code, 0);
+  };
+  const correction = "<replace xmlns='urn:xmpp:message-correct:0' id='link'/>";
+  await send("bob", "alice", "link", "<body>Clik</body><x xmlns='jabber:x:oob'><url>javascript:alert(1)</url></x>");
+  await shows(alice, "#messages li:last-child span", ["Clik"]);
+  await shows(alice, "#messages a", ["Menü 1.txt"]);
+  await send("alice", "bob", "forged", `<body>Never</body>${correction}`);
+  await send("bob", "alice", "corrected", `<body>Click</body>${correction}`);
+  await shows(alice, "#messages li:nth-last-child(-n + 2) span", ["Click", "Never"]);
+});
+
 await check("at 390 pixels, the page shows either the list or the chat", async () => {
   const widths = () => alice.$$eval("aside, #chat, html", (all) => all.map((part) => part.scrollWidth));
   await alice.setViewport({ width: 390, height: 700 });
   await turnTo(alice, "bob");
-  await shows(alice, "#heading", ["bob"]);
+  await shows(alice, "#heading", ["Bob Brandt"]);
   await alice.waitForSelector("#messages li");
   assert.deepEqual(await widths(), [390, 0, 390]);
   if (process.env.SCREENSHOT) await alice.screenshot({ path: process.env.SCREENSHOT.replace(/\.png$/, "-phone.png") });
@@ -317,7 +356,7 @@ await check("Ctrl-C stops the server, and the next start has the messages", asyn
   // The backend has forgotten its logins, so the page asks again.
   await bob.waitForSelector("#login", { visible: true });
   await logIn(bob, "bob", example.password);
-  await shows(bob, "#chats a:first-child", ["team/1/Cake in the kitchen"]);
+  await shows(bob, '#chats a[href^="#team"]', ["Team/1/Cake in the kitchen"]);
 });
 
 await check("no page had an uncaught error", async () => assert.deepEqual(uncaught, []));

@@ -24,15 +24,24 @@ Object.assign(globalThis, {
 });
 const { Account, fetchSession } = await import(`${folder}/public/account.js`);
 
+/** Up to 0.3.0, the file fetched the session, and found the library by itself. */
+async function accountOptions() {
+  if (fetchSession) return fetchSession();
+  const { name, domain, websocket, token } = await (await fetch("session")).json();
+  const address = `${name}@${domain}`;
+  return { library: globalThis.XMPP, websocket, address, device: crypto.randomUUID(), getToken: async () => token };
+}
+
 async function logIn(name) {
   const body = new URLSearchParams({ name, password });
   const response = await fetchOutside(`${ORIGIN}/login`, { method: "POST", body, redirect: "manual" });
   cookie = response.headers.get("set-cookie").split(";")[0];
-  const session = await fetchSession();
+  const options = await accountOptions();
   const ignore = () => {};
   return new Promise((resolve, onError) => {
     const onOnline = () => resolve(account);
-    const account = new Account(session, { onOnline, onOffline: ignore, onChange: ignore, onNotice: ignore, onError });
+    const ignored = { onOffline: ignore, onChange: ignore, onNotice: ignore };
+    const account = new Account(options, { ...ignored, onOnline, onRefused: onError, onUnsent: onError, onError });
   });
 }
 
@@ -46,7 +55,8 @@ async function see(label, read, isReady) {
   console.log(JSON.stringify([label, seen]));
 }
 
-const chatsOf = (account) => async () => (await account.chats()).map((chat) => Object.values(chat).join(" ")).sort();
+const chatsOf = (account) => async () =>
+  (await account.chats()).map(({ address, unread, lastText }) => `${address} ${unread} ${lastText}`).sort();
 const textsOf = (account, address, words = "") => async () =>
   (await account.messages(address, words)).map(({ sender, text }) => `${sender}: ${text}`);
 const has = (text) => (lines) => lines.some((it) => it.includes(text));

@@ -11,6 +11,7 @@ import { text } from "node:stream/consumers";
 
 const PORT = 8000;
 const WEBSOCKET = "ws://127.0.0.1:8001/ws";
+const UPLOADS = "http://127.0.0.1:8001/upload/";
 const API = "http://127.0.0.1:8002/api/v1";
 const DOMAIN = "localhost";
 const ROOMS = `rooms.${DOMAIN}`;
@@ -72,7 +73,9 @@ function isUser(name, password) {
  * @param {string} name
  */
 function signToken(name) {
-  const parts = [{ alg: "HS256", typ: "JWT" }, { sub: name, exp: Math.floor(Date.now() / 1000) + TOKEN_SECONDS }];
+  // By `iat`, the server refuses the token for a later account of the same name.
+  const iat = Math.floor(Date.now() / 1000);
+  const parts = [{ alg: "HS256", typ: "JWT" }, { sub: name, iat, exp: iat + TOKEN_SECONDS }];
   const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   return `${signed}.${createHmac("sha256", JWT_SECRET).update(signed).digest("base64url")}`;
 }
@@ -109,13 +112,13 @@ async function answer(request) {
     case "GET /session": {
       const name = logins.get(cookie);
       if (!name) return [401];
-      const session = { name, token: signToken(name), domain: DOMAIN, rooms: ROOMS, websocket: WEBSOCKET, pushKey };
+      const session = { name, token: signToken(name), domain: DOMAIN, websocket: WEBSOCKET, pushKey };
       return [200, { "content-type": "application/json", "cache-control": "no-store" }, JSON.stringify(session)];
     }
     default: {
       const [path, type] = FILES.get(request.url ?? "") ?? [];
       if (!path) return [404];
-      const policy = `default-src 'self'; connect-src 'self' ${WEBSOCKET}; frame-ancestors 'none'`;
+      const policy = `default-src 'self'; connect-src 'self' ${WEBSOCKET} ${UPLOADS}; frame-ancestors 'none'`;
       return [200, { "content-type": `${type}; charset=utf-8`, "content-security-policy": policy }, read(path)];
     }
   }

@@ -1,6 +1,8 @@
 // @ts-check
 // The page. It stores no messages: after each change, it asks the server for the list of chats and for the open chat.
-import { Account, fetchSession } from "./account.js";
+import { Account } from "./account.js";
+
+/** @typedef {{ name: string, token: string, domain: string, websocket: string, pushKey: string }} Session */
 
 /** @param {string} id */
 const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -10,6 +12,17 @@ const input = (id) => /** @type {HTMLInputElement} */ (document.getElementById(i
 const showStatus = (status) => { element("status").textContent = String(status); };
 /** The address of the open chat. */
 const openChat = () => decodeURIComponent(location.hash.slice(1));
+/**
+ * Links to files begin with `https:`, but this example has no TLS. Behind a reverse proxy, delete this function.
+ * @param {string} url
+ */
+const withoutTls = (url) => url.replace("https://127.0.0.1:", "http://127.0.0.1:");
+
+/** @returns {Promise<Session | undefined>} The backend's answer with a new token, if the user is logged in. */
+async function fetchSession() {
+  const answer = await fetch("session");
+  return answer.ok ? answer.json() : undefined;
+}
 
 /**
  * A new element. Strings become text, so that nobody's message is read as HTML.
@@ -25,9 +38,9 @@ function create(tag, properties, ...children) {
 
 /** @param {import("./account.js").Chat[]} chats */
 function showChats(chats) {
-  element("chats").replaceChildren(...chats.map(({ address, unread, lastText }) =>
+  element("chats").replaceChildren(...chats.map(({ address, name, unread, lastText }) =>
     create("a", { href: `#${encodeURIComponent(address)}`, ariaCurrent: address === openChat() },
-      create("b", {}, address.split("@")[0]),
+      create("b", {}, name),
       create("mark", { title: "Unread messages" }, unread ? `${unread}` : ""),
       create("small", {}, lastText))));
 }
@@ -40,10 +53,11 @@ function showMessages(messages, onDelete) {
   const list = element("messages");
   const wasAtEnd = list.scrollHeight - list.scrollTop < list.clientHeight + 50;
   list.replaceChildren(...messages.map((message) => {
-    const { sender, isOwn, text, time } = message;
+    const { sender, isOwn, text, file, isEdited, time } = message;
+    const shownTime = time.toLocaleString([], { dateStyle: "short", timeStyle: "short" });
     const item = create("li", { className: isOwn ? "own" : "" },
-      create("small", {}, `${sender}, ${time.toLocaleString([], { dateStyle: "short", timeStyle: "short" })}`),
-      create("span", { dir: "auto" }, text));
+      create("small", {}, `${sender}, ${shownTime}${isEdited ? ", edited" : ""}`),
+      create("span", { dir: "auto" }, file ? create("a", { href: withoutTls(file.url), target: "_blank" }, file.name) : text));
     if (onDelete) item.append(create("button", { ariaLabel: "Delete this message for me", onclick: () => onDelete(message) }, "×"));
     return item;
   }));
@@ -63,7 +77,7 @@ function coalesced(task) {
   };
 }
 
-/** @param {import("./account.js").Session} session */
+/** @param {Session} session */
 function runMessenger(session) {
   let lastMarked = "";
   let isOnline = false;
@@ -77,7 +91,9 @@ function runMessenger(session) {
     element("chat").hidden = !chat;
     if (!chat) return;
     const isGroup = account.isGroup(chat.address);
-    element("heading").textContent = chat.address.split("@")[0];
+    element("heading").textContent = chat.name;
+    element("compose").hidden = chat.isClosed;
+    element("closed").hidden = !chat.isClosed;
     element("delete").hidden = isGroup;
     const messages = await account.messages(chat.address, words);
     if (chat.address !== openChat()) return;
@@ -93,11 +109,25 @@ function runMessenger(session) {
     if (window.Notification?.permission !== "granted") return;
     await navigator.serviceWorker.register("worker.js");
     const { pushManager } = await navigator.serviceWorker.ready;
-    await account.enablePush(await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: session.pushKey }));
+    const subscription = await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: session.pushKey });
+    const { endpoint, keys } = subscription.toJSON();
+    await account.enablePush({ app: "web", endpoint, ...keys });
     element("notify").hidden = true;
   }
 
-  const account = new Account(session, {
+  const account = new Account({
+    library: Reflect.get(globalThis, "XMPP"),
+    websocket: session.websocket,
+    address: `${session.name}@${session.domain}`,
+    device: localStorage.device ??= crypto.randomUUID(),
+    async getToken() {
+      const current = await fetchSession();
+      if (current?.name === session.name) return current.token;
+      location.reload();
+      throw new Error("You are logged out.");
+    },
+    upload: (url, request) => fetch(withoutTls(url), request),
+  }, {
     onOnline() {
       isOnline = true;
       showStatus("");
@@ -112,7 +142,9 @@ function runMessenger(session) {
     },
     onChange: refresh,
     onNotice: showStatus,
-    onError: showStatus,
+    onRefused: (address) => showStatus(`A message to ${address} was refused.`),
+    onUnsent: (text) => alert(`This message may not have been sent: ${text}`),
+    onError: (error) => showStatus(error.condition === "account-disabled" ? "Your account is disabled." : error),
   });
 
   element("compose").onsubmit = async (event) => {
@@ -120,6 +152,17 @@ function runMessenger(session) {
     if (!isOnline) return;
     await account.write(openChat(), input("text").value);
     input("text").value = input("search").value = "";
+    refresh();
+  };
+  element("attach").onclick = () => input("file").click();
+  element("file").onchange = async () => {
+    const [file] = input("file").files ?? [];
+    // Otherwise, choosing the same file again would be no change.
+    input("file").value = "";
+    if (!file || !isOnline) return;
+    showStatus(`Sending ${file.name}…`);
+    await account.attach(openChat(), file);
+    showStatus("");
     refresh();
   };
   element("delete").onclick = async () => {
