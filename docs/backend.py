@@ -1,7 +1,8 @@
-"""The parts of a backend that need a library: login tokens and the signatures of events. integrate.md uses it.
+"""The three parts of a backend: calls of the API, login tokens and events. integrate.md uses it.
 
-backend.py token NAME   prints a token with which this person's app logs in
-backend.py listen       prints the events of the webhook
+backend.py call OPERATION JSON   calls the API, and prints the response
+backend.py token NAME            prints a token with which this person's app logs in
+backend.py listen                prints the events of the webhook
 """
 
 import json
@@ -9,18 +10,48 @@ import sys
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from typing import Any
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
 
 import jwt
 from standardwebhooks import Webhook, WebhookVerificationError
+
+API = "http://127.0.0.1:5281/api/v1"
+RETRY_SECONDS = [0.5, 1, 2, 4, 8]
 
 
 def secret(file: str) -> str:
     return Path(file).read_text().strip()
 
 
+def post(operation: str, fields: dict[str, Any]) -> str:
+    headers = {"Authorization": f"Bearer {secret('api.token')}"}
+    with urlopen(Request(f"{API}/{operation}", json.dumps(fields).encode(), headers), timeout=60) as response:
+        return str(response.read().decode())
+
+
+def call(operation: str, fields: dict[str, Any]) -> str:
+    """Retries what can succeed later. So give each message an `idempotency_key`."""
+    for seconds in RETRY_SECONDS:
+        try:
+            return post(operation, fields)
+        except HTTPError as error:
+            # With a key, 409 can mean that an earlier attempt is still running.
+            is_running = error.code == 409 and "idempotency_key" in fields
+            if not (is_running or error.code == 429 or error.code >= 500):
+                raise
+            time.sleep(float(error.headers.get("Retry-After", seconds)))
+        except OSError:
+            time.sleep(seconds)
+    return post(operation, fields)
+
+
 def token(name: str) -> str:
     """Your backend checks the person's own login before it calls this."""
-    claims = {"sub": name, "exp": int(time.time()) + 300}
+    now = int(time.time())
+    # By `iat`, the server refuses the token for a later account of the same name.
+    claims = {"sub": name, "iat": now, "exp": now + 300}
     return str(jwt.encode(claims, secret("jwt.secret"), "HS256"))
 
 
@@ -45,6 +76,11 @@ class Receiver(BaseHTTPRequestHandler):
 
 
 match sys.argv[1:]:
+    case ["call", operation, text]:
+        try:
+            print(call(operation, json.loads(text)))
+        except HTTPError as error:
+            sys.exit(f"{error.code} {error.read().decode()}")
     case ["token", name]:
         print(token(name))
     case ["listen"]:

@@ -61,8 +61,9 @@ def play_tutorial(session: Session) -> None:
     Path("venv").symlink_to(tools_for(python_packages(release)))
     commands = "".join(release.code_blocks(TUTORIAL)[1:])
     session.step("exit code", lambda: run(session, ["bash", "-euo", "pipefail", "-c", commands]).returncode)
-    # The page stops the backend after this event. Those of other accounts may not have arrived by then.
-    lines = [line.split(" ", 1) for line in Path("events.log").read_text().splitlines() if "When does it" in line]
+    # The page stops the backend after this event. Those of other accounts and of the room may not have arrived by then.
+    log = Path("events.log").read_text().splitlines()
+    lines = [line.split(" ", 1) for line in log if "When does it" in line and not line.startswith("room.message ")]
     session.step("event", lambda: [{"type": kind, "data": meaning.of_json(json.loads(data))} for kind, data in lines])
 
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The parts that the trials `push` and `messenger` share. To be sourced after need.sh.
+# The parts that the trials `push`, `messenger`, `desk` and `integrate` share. To be sourced after need.sh.
 
 readonly TARGET=${CARGO_TARGET_DIR:-$PWD/target}
 # shellcheck disable=SC2034 # The trials use it.
