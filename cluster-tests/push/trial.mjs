@@ -1,5 +1,5 @@
 // @ts-check
-// The parts that both trials need: counting checks, waiting for conditions, and running programs.
+// The parts that the trials need: counting checks, waiting for conditions, and running programs.
 import { execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
