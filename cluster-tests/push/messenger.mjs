@@ -280,18 +280,6 @@ await check("a user deletes a message and a chat, and the other side keeps them"
   assert.match((await stentor("archive", "export", "carol@localhost")).output, /Call me.*at four/s);
 });
 
-await check("a new group appears at once with the backend's notice, and a silent removal takes it away", async () => {
-  const set = async (/** @type {string[]} */ ...options) =>
-    assert.equal((await stentor("room", "set", "launch@rooms.localhost", ...options)).code, 0);
-  await set("--member", "alice@localhost", "--member", "carol@localhost", "--notice", "You are in the launch team");
-  await shows(alice, "#status", ["You are in the launch team"]);
-  await turnTo(alice, "launch");
-  await write(alice, "Hello");
-  await set("--remove", "alice@localhost");
-  await alice.waitForSelector("#chat", { hidden: true });
-  await shows(alice, "#status", [""]);
-});
-
 await check("a group shows its new name at once, and has no text box while it is closed", async () => {
   const set = async (/** @type {string[]} */ ...settings) =>
     assert.equal((await stentor("room", "set", "team@rooms.localhost", ...settings)).code, 0);
@@ -328,6 +316,18 @@ await check("a link to a script is no file, and only its author corrects a messa
   await send("alice", "bob", "forged", `<body>Never</body>${correction}`);
   await send("bob", "alice", "corrected", `<body>Click</body>${correction}`);
   await shows(alice, "#messages li:nth-last-child(-n + 2) span", ["Click", "Never"]);
+});
+
+await check("a new group appears at once with the backend's notice, and a silent removal takes it away", async () => {
+  const set = async (/** @type {string[]} */ ...options) =>
+    assert.equal((await stentor("room", "set", "launch@rooms.localhost", ...options)).code, 0);
+  await set("--member", "alice@localhost", "--member", "carol@localhost", "--notice", "You are in the launch team");
+  await shows(alice, "#status", ["You are in the launch team"]);
+  await turnTo(alice, "launch");
+  await write(alice, "Hello");
+  await set("--remove", "alice@localhost");
+  await alice.waitForSelector("#chat", { hidden: true });
+  await shows(alice, "#status", [""]);
 });
 
 await check("at 390 pixels, the page shows either the list or the chat", async () => {
