@@ -246,7 +246,7 @@ impl StoreWrite {
     /// The size of its value in bytes.
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Put { value, .. } => value.len(),
+            Self::Put { value, .. } | Self::Anonymize { value, .. } => value.len(),
             Self::Append(append) => append.value.len(),
             Self::Amend { value, .. } => value.as_ref().map_or(0, |v| v.len()),
             Self::Delete { .. } | Self::Trim { .. } | Self::Erase => 0,

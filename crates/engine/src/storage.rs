@@ -103,6 +103,14 @@ pub enum StoreWrite {
         /// The new value, or none to remove it.
         value: Option<Bytes>,
     },
+    /// Replaces the value of a log entry, and removes its [contact](LogAppend::contact), which is an address that the
+    /// store keeps beside the value. The entry need not exist.
+    Anonymize {
+        /// The id of the entry.
+        id: LogId,
+        /// The new value.
+        value: Bytes,
+    },
     /// Removes the log entries from `first` to `last`. The writer must know that they are few.
     Trim {
         /// The first id of the range.

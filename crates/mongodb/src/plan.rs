@@ -277,6 +277,10 @@ impl WritePlanner<'_> {
         for (id, value) in self.folded.amended.range(..=tail) {
             let key = self.keys.entry(generation, *id);
             match value {
+                Some(value) if self.folded.anonymized.contains(id) => {
+                    let update = rawdoc! { "$set": { "v": binary(value) }, "$unset": { "c": "" } };
+                    statements.update(key, update, false);
+                }
                 Some(value) => statements.update(key, rawdoc! { "$set": { "v": binary(value) } }, false),
                 None => statements.deleted.push(key),
             }

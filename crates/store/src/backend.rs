@@ -263,7 +263,11 @@ pub(crate) fn check(owner: &EntityKey, write: &StoreWrite) -> Result<(), CommitE
         StoreWrite::Trim { first, last } if first > last || last.0 > LOG_ID_MAX => {
             return Err(CommitError::Store("a range of entries is invalid".to_owned()));
         }
-        StoreWrite::Append(_) | StoreWrite::Amend { .. } | StoreWrite::Trim { .. } | StoreWrite::Erase => 0,
+        StoreWrite::Append(_)
+        | StoreWrite::Amend { .. }
+        | StoreWrite::Anonymize { .. }
+        | StoreWrite::Trim { .. }
+        | StoreWrite::Erase => 0,
     };
     // Eight bytes for the separators in the key.
     if owner_bytes + name_bytes + 8 > KEY_BYTES_MAX {

@@ -4,7 +4,7 @@
 
 use crate::backend;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Collection, CommitError, EntityKey, LogAppend, LogId, Precondition, StoreWrite};
 
 /// The combined writes of an owner.
@@ -23,6 +23,8 @@ pub struct FoldedWrites<'a> {
     pub entries: BTreeMap<LogId, Option<(&'a Bytes, Option<&'a str>)>>,
     /// The next values of stored entries. `None` removes an entry.
     pub amended: BTreeMap<LogId, Option<&'a Bytes>>,
+    /// The entries that lose their contact, if `amended` has a value for them.
+    pub anonymized: BTreeSet<LogId>,
     /// The first and the last id of ranges whose stored entries are removed. None of them is in `amended`.
     pub trimmed: Vec<(LogId, LogId)>,
 }
@@ -98,6 +100,7 @@ impl<'a> FoldedWrites<'a> {
             }
             StoreWrite::Append(append) => self.append(append)?,
             StoreWrite::Amend { id, value } => self.amend(*id, value.as_ref()),
+            StoreWrite::Anonymize { id, value } => self.anonymize(*id, value),
             StoreWrite::Trim { first, last } => self.trim(*first, *last),
             StoreWrite::Erase => self.erase(),
         }
@@ -132,6 +135,15 @@ impl<'a> FoldedWrites<'a> {
                 let entry = self.amended.entry(id).or_insert(value);
                 *entry = entry.and(value);
             }
+        }
+    }
+
+    fn anonymize(&mut self, id: LogId, value: &'a Bytes) {
+        self.amend(id, Some(value));
+        match self.entries.get_mut(&id) {
+            Some(Some((_, contact))) => *contact = None,
+            Some(None) => {}
+            None => _ = self.anonymized.insert(id),
         }
     }
 

@@ -30,7 +30,8 @@ pub(crate) fn compress_set(level: FormatLevel, set: &mut WriteSet) {
     let (_, owner) = set.owner.parts();
     for write in &mut set.writes {
         if let StoreWrite::Append(LogAppend { id, value, .. })
-        | StoreWrite::Amend { id, value: Some(value) } = write
+        | StoreWrite::Amend { id, value: Some(value) }
+        | StoreWrite::Anonymize { id, value } = write
         {
             compress_value(level, owner, *id, value);
         }

@@ -166,7 +166,7 @@ impl OwnerData {
                 }
                 StoreWrite::Append(append) if append.id <= tail => return Err(CommitError::Conflict),
                 StoreWrite::Append(append) => tail = append.id,
-                StoreWrite::Amend { .. } | StoreWrite::Trim { .. } => {}
+                StoreWrite::Amend { .. } | StoreWrite::Anonymize { .. } | StoreWrite::Trim { .. } => {}
                 StoreWrite::Erase => {
                     versions.clear();
                     tail = LogId(0);
@@ -196,6 +196,11 @@ impl OwnerData {
             }
             StoreWrite::Append(append) => self.append(append),
             StoreWrite::Amend { id, value } => self.amend(*id, value.as_ref()),
+            StoreWrite::Anonymize { id, value } => {
+                if let Some(stored) = self.log.get_mut(id) {
+                    *stored = MemoryLogEntry { contact: None, value: value.clone() };
+                }
+            }
             StoreWrite::Trim { first, last } => {
                 let ids: Vec<LogId> = self.log.range(first..=last).map(|(id, _)| *id).collect();
                 for id in ids {

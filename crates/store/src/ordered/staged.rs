@@ -61,6 +61,7 @@ impl<'a, V: TableView> StagedWrites<'a, V> {
             StoreWrite::Delete { collection, key } => self.remove(RowLocation::Record(collection.0, key)),
             StoreWrite::Append(append) => self.append(append)?,
             StoreWrite::Amend { id, value } => self.amend(*id, value.as_deref())?,
+            StoreWrite::Anonymize { id, value } => self.anonymize(*id, value)?,
             StoreWrite::Trim { first, last } => self.trim(*first, *last)?,
             StoreWrite::Erase => self.erase()?,
         }
@@ -99,6 +100,15 @@ impl<'a, V: TableView> StagedWrites<'a, V> {
             }
             Some(value) => self.put(RowLocation::Log(id), layout::entry_value(contact, value)),
         }
+        Ok(())
+    }
+
+    fn anonymize(&mut self, id: LogId, value: &[u8]) -> Result<(), StoreError> {
+        let Some(stored) = self.get(&self.keys.row(RowLocation::Log(id)))? else { return Ok(()) };
+        if let (Some(contact), _) = layout::read_entry(&stored)? {
+            self.remove(RowLocation::Contact(contact, id));
+        }
+        self.put(RowLocation::Log(id), layout::entry_value(None, value));
         Ok(())
     }
 

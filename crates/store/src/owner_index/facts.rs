@@ -70,6 +70,7 @@ impl ChangedRows {
                 }
                 StoreWrite::Append(append) => changed.appended = changed.appended.or(Some(append.id)),
                 StoreWrite::Amend { value, .. } => changed.has_removed |= value.is_none(),
+                StoreWrite::Anonymize { .. } => {}
                 StoreWrite::Trim { .. } => changed.has_removed = true,
                 StoreWrite::Erase => return Self::ALL,
             }

@@ -34,6 +34,8 @@ pub(super) struct BatchColumns<'a> {
     /// Ranges of entries: their first ids, and their last ones.
     trimmed: (EntryIdColumns, Vec<i64>),
     amended: EntryValueColumns<'a>,
+    /// For each amended entry, whether it loses its contact.
+    is_anonymized: Vec<bool>,
     replaced: PutColumns<'a>,
     deleted: RecordKeyColumns<'a>,
     erased: ErasureColumns,
@@ -220,7 +222,10 @@ impl<'a> BatchColumns<'a> {
         }
         for (id, value) in folded.amended {
             match value {
-                Some(value) => self.amended.push(ix, owner, id.0, value),
+                Some(value) => {
+                    self.amended.push(ix, owner, id.0, value);
+                    self.is_anonymized.push(folded.anonymized.contains(&id));
+                }
                 None => self.removed.push(ix, owner, id.0),
             }
         }
@@ -301,6 +306,7 @@ impl<'a> BatchColumns<'a> {
         }
         if shape.has_rare {
             self.amended.bind(&mut to);
+            to.column(&self.is_anonymized);
             self.replaced.bind(&mut to);
             self.erased.owners.bind(&mut to);
             to.column(&self.erased.first);

@@ -65,7 +65,7 @@ const PARTS: &[StatementPart] = &[
     (PartGroup::Removed, "removed", "a", &[IX, OWNER, ID]),
     (PartGroup::Trimmed, "trimmed", "b", &[IX, OWNER, ID, ("last", "bigint")]),
     (PartGroup::Deleted, "deleted", "d", &[IX, OWNER, COLLECTION, KEY]),
-    (PartGroup::Rare, "amended", "m", &[IX, OWNER, ID, VALUE]),
+    (PartGroup::Rare, "amended", "m", &[IX, OWNER, ID, VALUE, ("is_anonymized", "boolean")]),
     (PartGroup::Rare, "replaced", "q", RECORD),
     (PartGroup::Rare, "erased", "x", &[IX, OWNER, FIRST_ID, ("is_kept", "boolean")]),
     (PartGroup::Rare, "guards", "g", &[IX, OWNER, COLLECTION, KEY, VERSION]),

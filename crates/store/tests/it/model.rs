@@ -38,6 +38,7 @@ enum ModelWrite {
     Open(Vec<(u8, u8)>),
     Quiet(bool),
     Amend(u8, Option<String>),
+    Anonymize(u8, String),
     Trim(u8, u8),
     Erase,
 }
@@ -64,6 +65,7 @@ fn changes() -> impl Strategy<Value = ModelWrite> {
         2 => vec((0..3u8, 0..4u8), 0..4).prop_map(ModelWrite::Open),
         2 => any::<bool>().prop_map(ModelWrite::Quiet),
         8 => (0..6u8, proptest::option::of(value())).prop_map(|(id, v)| ModelWrite::Amend(id, v)),
+        3 => (0..6u8, value()).prop_map(|(id, v)| ModelWrite::Anonymize(id, v)),
         2 => (0..9u8, 0..4u8).prop_map(|(back, more)| ModelWrite::Trim(back, more)),
         1 => Just(ModelWrite::Erase),
     ]
@@ -177,6 +179,10 @@ fn write(model_write: &ModelWrite, tail: &mut u64) -> StoreWrite {
             let id = tail.saturating_sub((*back).into());
             value.as_ref().map_or_else(|| remove(id), |value| amend(id, value))
         }
+        ModelWrite::Anonymize(back, value) => StoreWrite::Anonymize {
+            id: LogId(tail.saturating_sub((*back).into())),
+            value: value.clone().into(),
+        },
         ModelWrite::Trim(back, more) => {
             let first = tail.saturating_sub((*back).into());
             StoreWrite::Trim { first: LogId(first), last: LogId(first + u64::from(*more)) }

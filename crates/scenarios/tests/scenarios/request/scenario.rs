@@ -228,6 +228,7 @@ impl FuzzScenario {
             let bytes = match write {
                 StoreWrite::Put { key, value, .. } => key.len() + value.len(),
                 StoreWrite::Append(append) => append.value.len(),
+                StoreWrite::Anonymize { value, .. } => value.len(),
                 StoreWrite::Amend { value, .. } => value.as_ref().map_or(0, |value| value.len()),
                 StoreWrite::Delete { .. } | StoreWrite::Trim { .. } | StoreWrite::Erase => 0,
             };

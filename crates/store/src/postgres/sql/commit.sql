@@ -111,7 +111,7 @@ WITH lane AS (
 --]
 --[ rare
 , entries_amended AS (
-    UPDATE log l SET value = m.value FROM {amended}
+    UPDATE log l SET value = m.value, contact = CASE WHEN m.is_anonymized THEN NULL ELSE l.contact END FROM {amended}
     WHERE l.owner = ANY (ARRAY[m.owner]) AND l.id = m.id AND m.ix <> ALL ((SELECT refused FROM lane)::integer[])
         AND NOT EXISTS (SELECT 1 FROM erasures z WHERE z.owner = ANY (ARRAY[m.owner]) AND z.below > m.id)
 )
