@@ -1,6 +1,6 @@
 //! `[host.upload]`: the limits for uploads by a host's accounts (XEP-0363).
 
-use super::rule::IntegerRule;
+use super::rule::{BoolRule, IntegerRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 use super::{Config, HostConfig};
 
@@ -13,11 +13,18 @@ pub struct UploadConfig {
     pub account_bytes_max: u64,
     /// The retention period: the server deletes a file after this many days.
     pub keep_days: u64,
+    /// True if the files of a deleted account stay until they expire, as its messages do.
+    pub keep_after_deletion: bool,
 }
 
 impl Default for UploadConfig {
     fn default() -> Self {
-        Self { file_bytes_max: 100 * 1024 * 1024, account_bytes_max: 1024 * 1024 * 1024, keep_days: 30 }
+        Self {
+            file_bytes_max: 100 * 1024 * 1024,
+            account_bytes_max: 1024 * 1024 * 1024,
+            keep_days: 30,
+            keep_after_deletion: false,
+        }
     }
 }
 
@@ -29,6 +36,10 @@ impl ConfigSection for UploadConfig {
         live("file_bytes_max", &FieldBinding(|config: &mut Self| &mut config.file_bytes_max, BYTES)),
         live("account_bytes_max", &FieldBinding(|config: &mut Self| &mut config.account_bytes_max, BYTES)),
         live("keep_days", &FieldBinding(|config: &mut Self| &mut config.keep_days, DAYS)),
+        live(
+            "keep_after_deletion",
+            &FieldBinding(|config: &mut Self| &mut config.keep_after_deletion, BoolRule),
+        ),
     ];
 }
 

@@ -109,4 +109,6 @@ pub struct UploadLimits {
     pub account_bytes_max: u64,
     /// Days after which a file is deleted.
     pub keep_days: u64,
+    /// True if the files outlive their account.
+    pub keep_after_deletion: bool,
 }

@@ -100,7 +100,9 @@ fn upload_quota(hosts: &Hosts, domain: &str) -> Option<UploadQuota> {
     let host = hosts.components.get(domain).map_or(domain, |component| &component.host);
     let limits = hosts.get(host)?.uploads;
     let retention = Duration::from_secs(limits.keep_days * 24 * 3_600);
-    Some(UploadQuota { bytes_max: limits.account_bytes_max, retention })
+    // The removal of a domain erases its files by removing its accounts.
+    let outlives_account = limits.keep_after_deletion && !hosts.is_being_removed(host);
+    Some(UploadQuota { bytes_max: limits.account_bytes_max, retention, outlives_account })
 }
 
 /// The open hosts, for client streams. The settings of each are built at its first use, and last until the next reload.

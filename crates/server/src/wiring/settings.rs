@@ -114,7 +114,7 @@ fn entity_host(settings: &HostConfig) -> VirtualHost {
 }
 
 fn profile(host: &HostConfig) -> HostProfile {
-    let UploadConfig { file_bytes_max, account_bytes_max, keep_days } = host.upload;
+    let UploadConfig { file_bytes_max, account_bytes_max, keep_days, keep_after_deletion } = host.upload;
     HostProfile {
         keep: host.keep,
         archive: match host.archive_days {
@@ -136,7 +136,7 @@ fn profile(host: &HostConfig) -> HostProfile {
         replays_read: host.replay_read_messages,
         has_nodes: host.pubsub,
         further_node_domains: host.pubsub_domain.iter().skip(1).map(|name| name.as_str().into()).collect(),
-        uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days },
+        uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days, keep_after_deletion },
     }
 }
 

@@ -138,6 +138,14 @@ impl UploadAdmin {
         .await
     }
 
+    /// Deletes the files of a removed account, and all notes that name it. This lists the notes of its domain.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn erase_account(&self, account: String) -> Result<(), UploadAdminError> {
+        self.run(move |uploads| Box::pin(async move { uploads.erase_account(&account).await })).await
+    }
+
     /// Lists, reads or stores files for an export or an import.
     ///
     /// # Errors
@@ -279,6 +287,20 @@ impl UploadManager {
             }
         }
         Ok(Vec::new())
+    }
+
+    async fn erase_account(&self, account: &str) -> Result<(), UploadError> {
+        self.delete(self.storage.account_files(account).await?).await?;
+        self.remove_file_names(account).await?;
+        let mut batches = self.storage.list_notes(expiry_index::folder(expiry_index::domain(account)));
+        while let Some(notes) = batches.try_next().await? {
+            for (hour, owner) in notes.iter().filter_map(|name| expiry_index::read(name)) {
+                if owner == account {
+                    self.storage.remove_note(expiry_index::path(account, hour)).await?;
+                }
+            }
+        }
+        self.storage.remove_owner(account).await
     }
 
     async fn delete(&self, files: Vec<UploadedFile>) -> Result<Vec<UploadedFile>, UploadError> {

@@ -12,7 +12,7 @@ use stentor_files::unix_time;
 use tokio::sync::mpsc;
 
 use super::usage::FullScanResult;
-use super::{UploadError, UploadManager, UploadedFile, expiry_index};
+use super::{UploadError, UploadManager, UploadQuota, UploadedFile, expiry_index};
 use crate::limits::REFRESH_INTERVAL;
 
 /// The target of this module's log events. Operators name it in `log.filter`, so it does not follow the module's path.
@@ -152,8 +152,8 @@ impl UploadManager {
     /// Deletes those of an account's files that are due. Returns the others.
     async fn remove_due_files<'a>(&self, files: &'a [UploadedFile]) -> Vec<&'a UploadedFile> {
         let Some(UploadedFile { account, .. }) = files.first() else { return Vec::new() };
-        let removed = (self.removed.0)(account).await;
-        let retention = self.quota(account).retention;
+        let UploadQuota { retention, outlives_account, .. } = self.quota(account);
+        let removed = if outlives_account { None } else { (self.removed.0)(account).await };
         let mut kept = Vec::new();
         for file in files {
             let is_gone = if removed >= Some(file.time) {

@@ -59,6 +59,11 @@ impl UploadManager {
         }
     }
 
+    /// Removes the names of all files of an account, also those that a failed removal has left.
+    pub(super) async fn remove_file_names(&self, account: &str) -> Result<(), UploadError> {
+        self.remove_notes_in(account_folder(account)).await
+    }
+
     async fn remove_notes_in(&self, folder: String) -> Result<(), UploadError> {
         for note in self.storage.list_notes(folder.clone()).try_concat().await? {
             self.storage.remove_note(format!("{folder}/{note}")).await?;

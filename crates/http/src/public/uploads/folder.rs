@@ -126,6 +126,11 @@ impl UploadStorage for Arc<FolderStorage> {
         }))
     }
 
+    fn remove_owner<'a>(&'a self, account: &'a str) -> StorageFuture<'a, ()> {
+        let owner = self.owner_path(account);
+        Box::pin(blocking(self, move |_| Ok(ignoring(ErrorKind::NotFound, fs::remove_dir(owner))?)))
+    }
+
     fn create_note(&self, path: String) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
             let path = folder.path.join(NOTES).join(path);

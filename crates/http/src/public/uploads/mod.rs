@@ -191,8 +191,10 @@ impl UploadManager {
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new
     /// files.
     fn quota(&self, account: &str) -> UploadQuota {
-        self.quotas
-            .quota(expiry_index::domain(account))
-            .unwrap_or(UploadQuota { bytes_max: 0, retention: UNSERVED_DOMAIN_TTL })
+        self.quotas.quota(expiry_index::domain(account)).unwrap_or(UploadQuota {
+            bytes_max: 0,
+            retention: UNSERVED_DOMAIN_TTL,
+            outlives_account: false,
+        })
     }
 }

@@ -116,4 +116,6 @@ pub struct UploadQuota {
     pub bytes_max: u64,
     /// How long a file is kept.
     pub retention: Duration,
+    /// True if a file is kept after the removal of its account.
+    pub outlives_account: bool,
 }

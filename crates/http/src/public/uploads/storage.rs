@@ -53,6 +53,11 @@ pub(super) trait UploadStorage {
     /// Removes a file. It need not exist.
     fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()>;
 
+    /// Removes what names an account that has no files any more, apart from notes.
+    fn remove_owner<'a>(&'a self, _account: &'a str) -> StorageFuture<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Creates a note: an empty file below [`NOTES`] whose path encodes the data. A crash may lose it.
     fn create_note(&self, path: String) -> StorageFuture<'_, ()>;
 

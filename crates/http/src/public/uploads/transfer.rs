@@ -41,15 +41,11 @@ pub(super) async fn handle_request(
 ) -> Result<FileResponse, UploadError> {
     let (account, slot, name, bytes, offset, part) = match request {
         FileRequest::List(account) => {
-            return Ok(FileResponse::Slots(
-                upload_manager
-                    .storage
-                    .account_files(&account)
-                    .await?
-                    .into_iter()
-                    .map(|file| file.name)
-                    .collect(),
-            ));
+            let mut files = upload_manager.storage.account_files(&account).await?;
+            // An earlier account with this name may have left files.
+            let removed = (upload_manager.removed.0)(&account).await;
+            files.retain(|file| removed < Some(file.time));
+            return Ok(FileResponse::Slots(files.into_iter().map(|file| file.name).collect()));
         }
         FileRequest::Name { account, slot } => {
             return upload_manager

@@ -36,7 +36,11 @@ fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
     UploadSettings {
         location,
         key: key(),
-        domains: Arc::new(SingleQuota(Some(UploadQuota { bytes_max: 1_000, retention }))),
+        domains: Arc::new(SingleQuota(Some(UploadQuota {
+            bytes_max: 1_000,
+            retention,
+            outlives_account: false,
+        }))),
         bytes_max: None,
         reserve_bytes: Some(0),
         space: Arc::default(),

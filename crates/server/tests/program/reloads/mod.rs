@@ -52,6 +52,7 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.upload.file_bytes_max", "it needs the public port: concerns.rs"),
     ("host.upload.account_bytes_max", "it needs the public port: concerns.rs"),
     ("host.upload.keep_days", "its effect takes a day, and it is read with account_bytes_max"),
+    ("host.upload.keep_after_deletion", "it needs the public port: the folder api/erasure"),
     ("web.uploads_bytes_max", "it needs the public port: concerns.rs"),
     ("backups.folder", "it needs a backup: backups.rs"),
     ("backups.keep_count", "it needs a backup: backups.rs"),
