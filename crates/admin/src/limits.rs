@@ -144,6 +144,19 @@ pub const FULL_QUEUES_MAX: usize = 1_000;
 /// Messages of a spammer whose retraction one room announces.
 pub const RETRACTIONS_MAX: u64 = 100;
 
+/// Log entries that an export or an erasure reads at once.
+pub const LOG_PAGE_SIZE: u32 = 200;
+
+/// Entries at the end of a room's log that are searched for messages outside the archive. A room without an archive
+/// keeps 1,000 messages and its history.
+pub const UNARCHIVED_ENTRIES_MAX: usize = 2_000;
+
+/// Rooms of an erased person that are looked up one by one in each account's log. With more, reading the log is cheaper.
+pub const ROOM_LOOKUPS_MAX: usize = 32;
+
+/// Items of a node that an erasure reads at once. It reads a page of nodes at the same time.
+pub const ITEM_PAGE_SIZE: u32 = 20;
+
 /// Reports in a page. One can have some kilobytes.
 pub const REPORTS_PAGE_SIZE: u16 = 100;
 

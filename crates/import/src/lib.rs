@@ -37,4 +37,4 @@ pub use report::{MigrationFinding, MigrationReport};
 pub use source::{ImportOptions, ImportSource, read};
 pub use spool::ImportSpool;
 pub use sql::{SourceDatabase, SqlRow};
-pub use xep_0227::{ExportTarget, FILES, write_export};
+pub use xep_0227::{ExportTarget, FILES, write_export, write_personal_export};

@@ -1,4 +1,4 @@
-//! Visits all accounts, rooms or hosts page by page, and sends them requests. To limit the load, a walk has one page
+//! Visits all accounts, rooms, nodes or hosts page by page, and sends them requests. To limit the load, a walk has one page
 //! in flight, and pauses for as long as it has worked.
 
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use stentor_engine::{CommandReply, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::purge::has_rows;
 use stentor_entity_core::admin_tasks::{AdminCommand, parse_response};
+use stentor_entity_core::node_model::address::node_address;
 use stentor_entity_core::{Hosts, erasure};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
@@ -25,6 +26,8 @@ pub enum WalkTarget {
     Loaded,
     /// The rooms in the directories.
     Rooms,
+    /// The nodes in the directories of the publish-subscribe services.
+    Nodes,
     /// The entities of the hosts themselves.
     Hosts,
 }
@@ -37,7 +40,9 @@ pub struct EntityWalk<'a> {
     scope: Option<&'a str>,
     /// The last host that it has finished.
     host: String,
-    /// The last account or room that it has listed.
+    /// The number of the current host's services that it has finished.
+    finished_services: usize,
+    /// The last account, room or node that it has listed.
     after: Option<String>,
     is_finished: bool,
     /// When it returned its last page.
@@ -52,6 +57,7 @@ impl<'a> EntityWalk<'a> {
             target: walk_target,
             scope,
             host: String::new(),
+            finished_services: 0,
             after: None,
             is_finished: false,
             since: None,
@@ -72,7 +78,7 @@ impl<'a> EntityWalk<'a> {
         self.since = Some(Instant::now());
         let page = match self.target {
             WalkTarget::Accounts | WalkTarget::Loaded => self.users().await?,
-            WalkTarget::Rooms => self.rooms().await?,
+            WalkTarget::Rooms | WalkTarget::Nodes => self.listed().await?,
             WalkTarget::Hosts => self.hosts(),
         };
         Ok(Some(page))
@@ -105,32 +111,46 @@ impl<'a> EntityWalk<'a> {
         Ok(listed.iter().filter_map(|user| address(user)).filter(is_in_scope).map(EntityKey::User).collect())
     }
 
-    async fn rooms(&mut self) -> ControlResult<Vec<EntityKey>> {
+    /// The next rooms or nodes in the directories.
+    async fn listed(&mut self) -> ControlResult<Vec<EntityKey>> {
         let hosts = self.context.hosts();
-        let mut rooms = Vec::new();
-        while rooms.is_empty() {
+        let mut page = Vec::new();
+        while page.is_empty() {
             let Some(host) = self.next_host(&hosts) else { break };
-            if let Some(service) = hosts.muc_domain(&host).and_then(address) {
-                let after = self.after.take().map(Into::into);
-                let page = StoreQuery::Records {
-                    collection: erasure::DIRECTORY,
-                    after,
-                    limit: WALK_PAGE_SIZE as u32,
-                };
-                if let Some(QueryResult::Records(listed)) =
-                    self.context.read_with_retry(&EntityKey::Service(service), vec![page]).await?.pop()
-                {
-                    rooms
-                        .extend(listed.iter().filter_map(|record| address(&record.key)).map(EntityKey::Room));
-                    self.after = listed.get(WALK_PAGE_SIZE - 1).map(|last| last.key.to_string());
+            let services: Vec<BareJid> = match self.target {
+                WalkTarget::Nodes => {
+                    hosts.pubsub_domains(&host).iter().filter_map(|name| address(name)).collect()
                 }
+                _ => hosts.muc_domain(&host).and_then(address).into_iter().collect(),
+            };
+            if let Some(service) = services.get(self.finished_services) {
+                page = self.read_directory(service).await?;
+                self.finished_services += usize::from(self.after.is_none());
             }
-            if self.after.is_none() {
+            if self.finished_services >= services.len() {
                 self.host = host;
+                self.finished_services = 0;
+                self.after = None;
             }
         }
         self.is_finished = self.next_host(&hosts).is_none();
-        Ok(rooms)
+        Ok(page)
+    }
+
+    /// The next page of a service's directory. After the last one, `after` is `None`.
+    async fn read_directory(&mut self, service: &BareJid) -> ControlResult<Vec<EntityKey>> {
+        let after = self.after.take().map(Into::into);
+        let query =
+            StoreQuery::Records { collection: erasure::DIRECTORY, after, limit: WALK_PAGE_SIZE as u32 };
+        let mut results =
+            self.context.read_with_retry(&EntityKey::Service(service.clone()), vec![query]).await?;
+        let Some(QueryResult::Records(listed)) = results.pop() else { return Ok(Vec::new()) };
+        self.after = listed.get(WALK_PAGE_SIZE - 1).map(|last| last.key.to_string());
+        let keys = listed.iter().filter_map(|record| match self.target {
+            WalkTarget::Nodes => node_address(service, &record.key).map(EntityKey::Node),
+            _ => address(&record.key).map(EntityKey::Room),
+        });
+        Ok(keys.collect())
     }
 
     fn hosts(&mut self) -> Vec<EntityKey> {

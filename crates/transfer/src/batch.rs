@@ -94,7 +94,8 @@ pub struct ExportCursor {
 
 /// The kinds of data that no export contains, as a phrase for reports.
 pub const NOT_EXPORTED: &str = "login tokens, invitations, admin roles, last logouts, unread counts, contacts that \
-                                come only from a group, data of scripts, abuse reports, hats or voice grants";
+                                come only from a group, data of scripts, abuse reports, hats, voice grants, or a \
+                                domain's welcome message, bans and defaults for rooms";
 
 /// A part of an owner's export.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

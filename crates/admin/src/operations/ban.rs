@@ -307,7 +307,7 @@ pub(super) async fn purge_messages(
     is_dry: bool,
 ) -> OperationResult<PurgeResult> {
     let mut all = PurgeResult::default();
-    if !may_have_spam(context, owner, sender).await? {
+    if !may_have_messages(context, owner, sender).await? {
         return Ok(all);
     }
     loop {
@@ -328,7 +328,11 @@ pub(super) async fn purge_messages(
     }
 }
 
-async fn may_have_spam(context: &AdminContext, owner: &EntityKey, sender: &BareJid) -> OperationResult<bool> {
+pub(super) async fn may_have_messages(
+    context: &AdminContext,
+    owner: &EntityKey,
+    sender: &BareJid,
+) -> OperationResult<bool> {
     let hosts = context.hosts();
     let results = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
     Ok(purge::is_sender_known(owner, sender, &hosts, &results)

@@ -242,26 +242,51 @@ pub(super) async fn dismiss_about(
     is_dry_run: bool,
 ) -> OperationResult<u64> {
     let about = Some(about.as_str());
+    let query = |after: Option<&str>, limit| reports::page_query(about, after, limit, AdminContext::now());
+    dismiss_matching(context, scope, query, |_| true, is_dry_run).await
+}
+
+/// Dismisses the reports by a person and about a person. That includes expired ones, which are still stored.
+pub(super) async fn dismiss_involving(
+    context: &AdminContext,
+    person: &BareJid,
+    scope: Option<&str>,
+) -> OperationResult<u64> {
+    let person = Some(person.as_str());
+    let involves = |report: &UserReport| {
+        [Some(report.reporter.as_str()), report.reported.split('/').next(), report.author.as_deref()]
+            .contains(&person)
+    };
+    let query = |after: Option<&str>, limit| reports::page_query(None, after, limit, 0);
+    dismiss_matching(context, scope, query, involves, false).await
+}
+
+/// Dismisses the reports of a list that `predicate` selects, and counts them. `query` reads a page of the list.
+async fn dismiss_matching(
+    context: &AdminContext,
+    scope: Option<&str>,
+    query: impl Fn(Option<&str>, u32) -> StoreQuery + Sync,
+    predicate: impl Fn(&UserReport) -> bool + Sync,
+    is_dry_run: bool,
+) -> OperationResult<u64> {
     let mut walk = EntityWalk::new(context, WalkTarget::Hosts, scope);
     let mut count = 0;
     while let Some(hosts) = walk.next_page().await? {
-        for host in context
-            .filter_with_rows(hosts, &[reports::page_query(about, None, 1, AdminContext::now())])
-            .await?
-        {
-            let mut after = Some(String::new());
-            while let Some(position) = after {
-                let (found, next) =
-                    page(context, &host, about, Some(&position), REPORTS_PAGE_SIZE.into()).await?;
-                after = next;
-                count += found.len() as u64;
-                if !is_dry_run {
-                    context
-                        .run_task::<u64>(
-                            &host,
-                            AdminCommand::Dismiss(found.iter().map(UserReport::id).collect()),
-                        )
-                        .await?;
+        for host in context.filter_with_rows(hosts, &[query(None, 1)]).await? {
+            let mut after = None;
+            loop {
+                let page = query(after.as_deref(), REPORTS_PAGE_SIZE.into());
+                let (found, last) =
+                    reports::parse_reports(&context.read_with_retry(&host, vec![page]).await?);
+                let ids: Vec<String> =
+                    found.iter().filter(|report| predicate(report)).map(UserReport::id).collect();
+                count += ids.len() as u64;
+                if !is_dry_run && !ids.is_empty() {
+                    context.run_task::<u64>(&host, AdminCommand::Dismiss(ids)).await?;
+                }
+                after = last;
+                if after.is_none() {
+                    break;
                 }
             }
         }

@@ -273,9 +273,7 @@ impl Operation for DeleteMany {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let warnings = owned_rooms::warnings(context, caller, &batch.accounts).await;
-        batch
-            .step(|jid| users::Remove { jid, force: false, room_messages: false }.run(context, caller))
-            .await?;
+        batch.step(|jid| users::Remove::account(jid).run(context, caller)).await?;
         batch.finish(warnings)
     }
 

@@ -4,24 +4,30 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use stentor_import::{ImportSpool, write_export};
+use stentor_engine::{EntityKey, QueryResult};
+use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::transfer::stanza_text;
+use stentor_entity_core::{ArchiveIds, protocol};
+use stentor_import::{ImportSpool, write_personal_export};
 use stentor_transfer::{
-    ExportCursor, ExportPage, NOT_EXPORTED, TransferCredentials, TransferOwner, TransferRecord,
+    ExportCursor, ExportPage, NOT_EXPORTED, TransferMessage, TransferOwner, TransferRecord,
 };
+use stentor_xmpp::BareJid;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
+use super::authored_messages::{for_each_message, rooms_of};
 use super::transfer;
 use crate::inputs::AccountJid;
 use crate::limits::{CONCURRENT_EXPORTS_MAX, EXPORT_BYTES_MAX};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 static EXPORT_PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_EXPORTS_MAX);
 
-/// Export an account's data as XEP-0227, without its credentials, push registrations and uploaded files
+/// Export an account's data and its room messages as XEP-0227, without its credentials, push registrations and uploaded files
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
@@ -53,44 +59,39 @@ impl Operation for Export {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountExport> {
         let busy = |_| ControlError::too_many_requests("too many exports are in progress; try again later");
         let _permit = EXPORT_PERMITS.try_acquire().map_err(busy)?;
+        // People get their own messages from all rooms. An administrator gets those in the rooms of their domain.
+        let is_owner = matches!(caller.identity, CallerIdentity::Owner(_));
+        let scope = if is_owner { None } else { context.scope(None, caller)? };
         let owner = TransferOwner::Account(self.jid.to_string());
-        let domain = self.jid.domain().to_owned();
+        let mut size = ExportSize::default();
         let mut spool = run_blocking(ImportSpool::new).await?;
         let mut next = Some(ExportCursor::default());
-        let mut bytes = 0;
         let mut unreadable = 0;
         while let Some(cursor) = next {
             let request = transfer::Export { json: json!((&owner, cursor)).to_string(), begins: None };
             let page = request.run(context, caller).await?;
-            bytes += page.to_string().len();
-            if bytes > EXPORT_BYTES_MAX {
-                return Err(ControlError::refused(format!(
-                    "the account has more than {} MiB of data; `stentor export` on the server has \
-                         no size limit",
-                    EXPORT_BYTES_MAX >> 20
-                )));
-            }
-            let page: ExportPage = serde_json::from_value(page).map_err(ControlError::unexpected)?;
+            size.add(page.to_string().len())?;
+            let mut page: ExportPage = serde_json::from_value(page).map_err(ControlError::unexpected)?;
             next = page.next;
             unreadable += page.unreadable.len();
-            let owner = owner.clone();
-            spool = run_blocking(move || {
-                for (position, piece) in page.pieces.into_iter().filter(|(_, piece)| !is_secret(piece)) {
-                    spool.add(&owner, position, piece)?;
-                }
-                Ok(spool)
-            })
-            .await?;
+            page.pieces.retain(|(_, piece)| !is_secret(piece));
+            spool = add_records(spool, owner.clone(), page.pieces).await?;
+        }
+        let predecessor = context.administration.removed_until(self.jid.0.clone()).await;
+        for room in rooms_of(context, caller, scope.as_deref(), &self.jid).await? {
+            let messages = room_messages(context, &room, &self.jid, predecessor, &mut size).await?;
+            spool = add_records(spool, TransferOwner::Room(room.jid().to_string()), messages).await?;
         }
         let mut xml = Vec::new();
         let xml = run_blocking(move || {
-            // The document names only the owners of records, and the account may have no other. This one has no keys.
-            spool.add(&owner, 0, TransferRecord::Credentials(TransferCredentials::default()))?;
-            write_export(&spool, &domain, &mut xml, "the export".as_ref()).map(|()| xml)
+            write_personal_export(&spool, &owner, &mut xml, "the export".as_ref()).map(|()| xml)
         });
         let mut xml = String::from_utf8(xml.await?).map_err(ControlError::unexpected)?;
         let after_declaration = xml.find('\n').map_or(xml.len(), |end| end + 1);
-        xml.insert_str(after_declaration, &omissions_comment(unreadable));
+        xml.insert_str(
+            after_declaration,
+            &omissions_comment(unreadable, scope.is_some(), predecessor.is_some()),
+        );
         Ok(AccountExport { xml, unreadable })
     }
 
@@ -99,11 +100,85 @@ impl Operation for Export {
     }
 }
 
+/// The bytes that an export has read.
+#[derive(Default)]
+struct ExportSize(usize);
+
+impl ExportSize {
+    /// Counts more bytes, and fails beyond the limit.
+    fn add(&mut self, bytes: usize) -> OperationResult<()> {
+        self.0 += bytes;
+        if self.0 <= EXPORT_BYTES_MAX {
+            return Ok(());
+        }
+        Err(ControlError::refused(format!(
+            "the account has more than {} MiB of data; `stentor export` on the server has no size limit, and \
+             exports the account or its whole domain with the rooms",
+            EXPORT_BYTES_MAX >> 20
+        )))
+    }
+}
+
+/// The account's messages in a room, each with its position. Those up to the time `predecessor` are from an earlier
+/// account with its name.
+async fn room_messages(
+    context: &AdminContext,
+    room: &EntityKey,
+    account: &BareJid,
+    predecessor: Option<u64>,
+    size: &mut ExportSize,
+) -> OperationResult<Vec<(u64, TransferRecord)>> {
+    let results = context.read_with_retry(room, vec![ArchiveIds::query(room)]).await?;
+    let [QueryResult::Record(key)] = &results[..] else { return Err(ControlError::failed()) };
+    let ids = ArchiveIds::from_record(key.as_ref());
+    let mut messages = Vec::new();
+    for_each_message(context, room, account, |row, LogEntry { at, is_archived, mut stanza, .. }| {
+        if Some(at) <= predecessor {
+            return Ok(());
+        }
+        // This fails only for a request.
+        let _ = protocol::strip(&mut stanza);
+        let message = TransferMessage {
+            id: Some(ids.id_for(row)),
+            at,
+            xml: stanza_text(&stanza),
+            is_archived,
+            ..TransferMessage::default()
+        };
+        messages.push((row.id.0, TransferRecord::Message(message)));
+        size.add(row.value.len())
+    })
+    .await?;
+    Ok(messages)
+}
+
+async fn add_records(
+    spool: ImportSpool,
+    owner: TransferOwner,
+    records: Vec<(u64, TransferRecord)>,
+) -> OperationResult<ImportSpool> {
+    run_blocking(move || {
+        for (position, record) in records {
+            spool.add(&owner, position, record)?;
+        }
+        Ok(spool)
+    })
+    .await
+}
+
 /// An XML comment that says what the document lacks. Somebody who downloads it from a page gets no other report.
-fn omissions_comment(unreadable: usize) -> String {
+fn omissions_comment(unreadable: usize, is_one_domain: bool, has_predecessor: bool) -> String {
     let mut comment = format!(
-        "<!-- This export does not contain the password, push registrations, uploaded files, {NOT_EXPORTED}."
+        "<!-- This export does not contain the password, devices, push registrations, uploaded files, items in \
+         PubSub services, memberships of groups and rooms, entries of the audit log, {NOT_EXPORTED}. Of the messages \
+         in rooms, it lacks those on other servers, and those that were imported without their author."
     );
+    if is_one_domain {
+        comment += " It also lacks those in the rooms of this server's other domains.";
+    }
+    if has_predecessor {
+        comment += " It also lacks those from before this account, whose name an earlier account had.";
+    }
     if unreadable > 0 {
         comment += &format!(" Stored values that are left out because they are damaged: {unreadable}.");
     }

@@ -12,14 +12,14 @@ use stentor_runtime::PasswordOrigin;
 use stentor_runtime::limits::COMMAND_TIMEOUT;
 use stentor_xmpp::BareJid;
 
-use super::owned_rooms;
+use super::{erasure, owned_rooms};
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, PasswordInput};
 use crate::last_administrator::AffectedAccounts;
 use crate::requests::check_reply;
 use crate::{
-    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Done, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, ControlErrorKind, Done, Operation,
+    OperationEffect, OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Create an account
@@ -239,33 +239,31 @@ pub struct Remove {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub room_messages: bool,
+    /// Also erase the person from rooms, other people's chats and contacts, PubSub nodes, reports and files. This can be
+    /// repeated, and works for an account that is already deleted
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub everywhere: bool,
 }
 
-impl Operation for Remove {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("user.remove", AdminRole::Administer, OperationEffect::Destroys)
-            .long_running();
-    type Output = Done;
-
-    fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid).detail(self.room_messages.then(|| "room messages".to_owned()))
+impl Remove {
+    /// The removal of an account, which leaves what others have of it.
+    pub fn account(jid: AccountJid) -> Self {
+        Self { jid, force: false, room_messages: false, everywhere: false }
     }
 
+    /// Removes the account, and returns the warnings about its rooms.
+    ///
     /// With a long archive, the removal can outlast the request timeout. In that case, this requests the state of the
     /// account, which responds after the removal. It does not retry the removal, because another person may have
     /// taken the name.
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+    async fn remove_account(&self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let jid = &self.jid;
-        if matches!(caller.identity, CallerIdentity::Owner(_))
-            && let Some(refusal) = context.self_removal_refusal(jid).await?
-        {
-            return Err(ControlError::forbidden(refusal));
-        }
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), self.force)
             .await?;
-        if self.room_messages {
-            super::room_purge::remove_room_messages(context, caller, jid).await?;
+        if self.room_messages && !self.everywhere {
+            erasure::remove_room_messages(context, caller, jid).await?;
         }
         let warnings = owned_rooms::warnings(context, caller, std::slice::from_ref(jid)).await;
         let done = Ok(Done { done: true, warnings });
@@ -287,6 +285,46 @@ impl Operation for Remove {
             }
             command = EntityCommand::Describe;
         }
+    }
+}
+
+impl Operation for Remove {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.remove", AdminRole::Administer, OperationEffect::Destroys)
+            .long_running();
+    type Output = Done;
+
+    fn target(&self) -> OperationTarget {
+        let detail = match (self.everywhere, self.room_messages) {
+            (true, _) => Some("everywhere".to_owned()),
+            (false, true) => Some("room messages".to_owned()),
+            (false, false) => None,
+        };
+        OperationTarget::account(&self.jid).detail(detail)
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+        let jid = &self.jid;
+        if matches!(caller.identity, CallerIdentity::Owner(_))
+            && let Some(refusal) = context.self_removal_refusal(jid).await?
+        {
+            return Err(ControlError::forbidden(refusal));
+        }
+        if !self.everywhere {
+            return self.remove_account(context, caller).await;
+        }
+        erasure::check_erasable(context, jid)?;
+        let removal = match self.remove_account(context, caller).await {
+            Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
+            removal => removal,
+        };
+        // The removal sends errors and notices that name the person. One of them makes the host record it.
+        erasure::wait_for_outbox(context, jid).await?;
+        let was_removed = stentor_xmpp::is_guest(jid)
+            || context.administration.removed_until(jid.0.clone()).await.is_some();
+        let done = if was_removed { removal.or(Done::OK)? } else { removal? };
+        erasure::erase_everywhere(context, caller, jid).await?;
+        Ok(done)
     }
 
     fn format_output(&self, done: &Done) -> Vec<String> {

@@ -218,7 +218,7 @@ impl<'a> AccountOwnerRequest<'a> {
                 if self.context.undo_delete_days() > 0 {
                     self.call(user_trash::Trash { accounts: vec![jid], force: false }).await?;
                 } else {
-                    self.call(users::Remove { jid, force: false, room_messages: false }).await?;
+                    self.call(users::Remove::account(jid)).await?;
                 }
                 let page =
                     self.layout.page(StatusCode::OK, &self.layout.language.text("account-deleted"), "");

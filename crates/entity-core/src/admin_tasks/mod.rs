@@ -3,6 +3,7 @@
 //!
 //! An [`AdminCommand`] is sent as JSON in a request. Each does a bounded batch of work, and can be retried.
 
+pub mod erasure;
 pub mod purge;
 pub mod reports;
 pub mod storage_usage;
@@ -20,7 +21,7 @@ use stentor_engine::EntityCommand;
 use stentor_xml::Element;
 use stentor_xmpp::{IqType, Stanza};
 
-/// An operator's command to an account, a host or a room.
+/// An operator's command to an account, a host, a room or a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AdminCommand {
@@ -56,6 +57,11 @@ pub enum AdminCommand {
     /// To a host: give each invitation with such an id these [groups](InvitationSummary::groups). The response is as for
     /// [`Self::Revoke`]. From format level 6.
     Regroup(BTreeMap<String, String>),
+    /// To a room: compute the occupant id (XEP-0421) of this bare address, which is the response. From format level 6.
+    OccupantId(String),
+    /// To an account, a room or a node: erase a batch of what it has of a removed account. The response is
+    /// [`erasure::ErasureResult`]. From format level 6.
+    Erase(erasure::ErasureCommand),
 }
 
 /// A message from the server to an account.

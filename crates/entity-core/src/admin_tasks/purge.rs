@@ -15,7 +15,7 @@ use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_xmpp::BareJid;
 
 /// Log entries that one command examines.
-const BATCH_SIZE: u32 = 100;
+pub(super) const BATCH_SIZE: u32 = 100;
 
 /// The command to remove a batch of a sender's messages, the newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]

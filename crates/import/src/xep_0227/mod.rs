@@ -14,7 +14,7 @@ mod write;
 
 pub use peers::ExportTarget;
 pub(crate) use read::{read_file, read_folder};
-pub use write::{FILES, write_export};
+pub use write::{FILES, write_export, write_personal_export};
 
 const PIE: &str = "urn:xmpp:pie:0";
 const SCRAM: &str = "urn:xmpp:pie:0#scram";

@@ -25,21 +25,55 @@ pub fn write_export(spool: &ImportSpool, domain: &str, out: &mut dyn Write, path
     writer.enter(&host)?;
     let mut last = None;
     while let Some(owner) = spool.owner_after(last.as_ref())? {
-        let own = match &owner {
-            TransferOwner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
-            TransferOwner::Host(_) => None,
-            TransferOwner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
-            TransferOwner::Group(jid) => Some(tag("stentor:group", &[("jid", Some(jid))])),
-            TransferOwner::Node { service, name } => {
-                Some(tag("stentor:node", &[("service", Some(service)), ("name", Some(name))]))
-            }
-        };
-        let around: Vec<String> = host.iter().cloned().chain(own).collect();
+        let around: Vec<String> = host.iter().cloned().chain(owner_tag(&owner)).collect();
         writer.enter(&around)?;
         writer.write_owner(spool, &owner, &around)?;
         last = Some(owner);
     }
     writer.enter(&[])
+}
+
+/// Writes the data of one person: the account in a spool, and the messages of the spool's rooms, which the person has
+/// written. These are only a part of their rooms, so an import does not read them.
+///
+/// # Errors
+/// The spool or `out` has failed.
+pub fn write_personal_export(
+    spool: &ImportSpool,
+    account: &TransferOwner,
+    out: &mut dyn Write,
+    path: &Path,
+) -> Result {
+    let mut writer = PieWriter::begin(out, path, None)?;
+    let host = host_tags(account.domain());
+    let around: Vec<String> = host.iter().cloned().chain(owner_tag(account)).collect();
+    writer.enter(&around)?;
+    writer.write_owner(spool, account, &around)?;
+    let mut last = None;
+    while let Some(owner) = spool.owner_after(last.as_ref())? {
+        if let TransferOwner::Room(room) = &owner {
+            writer.enter(&[&host[..], &[tag("stentor:messages", &[("room", Some(room))])]].concat())?;
+            spool.for_each_piece(&owner, rank::MESSAGES..=rank::MESSAGES, |record| match record {
+                TransferRecord::Message(message) => writer.write_line(&archived(&message).1),
+                _ => Ok(()),
+            })?;
+        }
+        last = Some(owner);
+    }
+    writer.enter(&[])
+}
+
+/// The start tag around the records of an owner. Those of a host have none of their own.
+fn owner_tag(owner: &TransferOwner) -> Option<String> {
+    match owner {
+        TransferOwner::Account(jid) => Some(tag("user", &[("name", jid.split('@').next())])),
+        TransferOwner::Host(_) => None,
+        TransferOwner::Room(jid) => Some(tag("stentor:room", &[("jid", Some(jid))])),
+        TransferOwner::Group(jid) => Some(tag("stentor:group", &[("jid", Some(jid))])),
+        TransferOwner::Node { service, name } => {
+            Some(tag("stentor:node", &[("service", Some(service)), ("name", Some(name))]))
+        }
+    }
 }
 
 /// The start tags around the owners of a domain.

@@ -49,6 +49,8 @@ use stentor_engine::{
     Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
     ForwardedStanza, InjectedBugs, Now, QueryResult, RequestId, RetireReason, StoreQuery, StoreWrite,
 };
+use stentor_entity_core::admin_tasks::erasure::ErasureResult;
+use stentor_entity_core::admin_tasks::{AdminCommand, response_payload};
 use stentor_entity_core::delivery::{RETRY_TIMER, ReliableDelivery};
 use stentor_entity_core::directory::ParkedResponses;
 use stentor_entity_core::node_model::records::NodeCreationRecord;
@@ -344,6 +346,14 @@ impl ServiceNode {
                 self.handle_submission(now, &request, submission, effects)
             }
             Some(DirectRequest::ImportBatch(batch)) => handle_request(self, now, &request, &batch, effects),
+            None => match AdminCommand::from_stanza(&request) {
+                Some(AdminCommand::Erase(erasure)) => {
+                    self.retract_all_by(now, &erasure.person, effects);
+                    let payload = response_payload(&ErasureResult::default());
+                    CommandReply::Response(request.result_reply(Some(&payload)))
+                }
+                _ => CommandReply::NotFound,
+            },
             _ => CommandReply::NotFound,
         };
         effects.reply(request_id, reply);

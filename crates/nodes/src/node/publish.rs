@@ -18,6 +18,9 @@ use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind};
 use stentor_xml::{ElementBuilder, ElementRef as Xml};
 use stentor_xmpp::ns;
 
+/// Ids in one notification of an operator's retraction, so that the stanza stays small.
+const RETRACTED_PER_EVENT_MAX: usize = 50;
+
 /// An item in a publication: its id, if the publisher gave one, and its payload.
 type SubmittedItem = (Option<Box<str>>, Box<str>);
 
@@ -206,6 +209,21 @@ impl ServiceNode {
             self.notify(request.now, &event::retracted(&self.name, ids), effects);
         }
         Ok(IqResponse::Empty)
+    }
+
+    /// Retracts all items of a publisher, for an operator.
+    pub(super) fn retract_all_by(&mut self, now: Now, publisher: &str, effects: &mut Effects) {
+        let own = self.items.iter().filter(|(_, header)| *header.by == *publisher);
+        let ids: Vec<Box<str>> = own.map(|(_, header)| header.id.clone()).collect();
+        for id in &ids {
+            self.drop_item(id, effects);
+        }
+        if self.node.config.notifies_retract() {
+            for batch in ids.chunks(RETRACTED_PER_EVENT_MAX) {
+                let ids: Vec<&str> = batch.iter().map(AsRef::as_ref).collect();
+                self.notify(now, &event::retracted(&self.name, ids), effects);
+            }
+        }
     }
 
     /// Removes the oldest items, if the configuration has become smaller.

@@ -6,15 +6,24 @@ mod purge;
 pub(super) use announcements::welcome;
 
 use super::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
-use super::{User, account};
+use super::{AccountFact, User, account};
 use serde::Serialize;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, LogId};
+use stentor_entity_core::admin_tasks::erasure::ErasureResult;
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
 /// Handles an admin command. Commands run one at a time, since most read records before they change them.
-pub(crate) fn handle_request(_: &mut User, _: &IqRequest<'_>, _: &mut Effects) -> HandlerResult {
+pub(crate) fn handle_request(
+    user: &mut User,
+    request: &IqRequest<'_>,
+    effects: &mut Effects,
+) -> HandlerResult {
+    if matches!(AdminCommand::from_stanza(request.stanza), Some(AdminCommand::Erase(_))) {
+        // The list of chats catches up first, so it has dropped the person's deleted chats before the response.
+        user.emit(request.now, AccountFact::Deleting, effects);
+    }
     exclusive(execute)
 }
 
@@ -26,6 +35,12 @@ fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> H
         (AdminCommand::Purge(admin_command), false) => purge::remove(admin_command),
         (AdminCommand::Withhold { since, is_dry }, false) => {
             json_response(&user.drop_outgoing(request.now, since, is_dry, effects))
+        }
+        (AdminCommand::Erase(erasure), false) => {
+            let person = parse_address(&erasure.person)?;
+            user.erase_contact(request.now, &person, effects);
+            user.delivery.forget_sender(&person, LogId::END, effects);
+            json_response(&ErasureResult::default())
         }
         (AdminCommand::Invitations { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
         (AdminCommand::Revoke(ids), false) => {

@@ -148,6 +148,14 @@ impl User {
         Ok(HandlerResponse::Empty)
     }
 
+    /// Removes the item of a removed account, which needs no notice. The groups that still share it end that themselves.
+    pub(crate) fn erase_contact(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
+        let Some(item) = self.roster.get(jid) else { return };
+        let emptied = RosterItem::new(jid.clone()).with_shares(item.shares().to_vec());
+        self.replace_item(now, emptied, effects);
+        self.put_roster_version(effects);
+    }
+
     /// Stores the user's own item of a contact, and pushes it to the clients that see it. The contact's groups stay.
     pub(crate) fn change_item(&mut self, now: Now, own: RosterItem, is_pushed: bool, effects: &mut Effects) {
         let jid = own.jid.clone();

@@ -1,8 +1,9 @@
-//! A room's part in [admin tasks](stentor_entity_core::admin_tasks): it traces and removes the messages of one person.
+//! A room's part in [admin tasks](stentor_entity_core::admin_tasks): it traces, removes and erases the messages of one person.
 
-use super::moderation::ModerationRequest;
+use super::moderation::{ModerationRequest, anonymous_moderation};
 use crate::room::{Room, RoomFact, RoomQuery};
 use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery};
+use stentor_entity_core::admin_tasks::erasure::ErasureCommand;
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult, next_position};
 use stentor_entity_core::admin_tasks::trace::{
     DeliveryState, TraceCommand, TraceDirection, TraceEvent, TraceView,
@@ -11,7 +12,7 @@ use stentor_entity_core::admin_tasks::{AdminCommand, response_payload};
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::room_model::RoomAffiliation;
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::Element;
 use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
 
 /// The maximum number of admin tasks that wait for the store.
@@ -33,6 +34,7 @@ enum RoomAdminAction {
     Trace(TraceCommand),
     /// The position is set if the batch has all entries after it, and not only the person's.
     Purge(PurgeCommand, Option<LogId>),
+    Erase(ErasureCommand),
 }
 
 impl Room {
@@ -53,7 +55,15 @@ impl Room {
             effects.reply(request_id, CommandReply::NotFound);
             return;
         }
-        let planned = AdminCommand::from_stanza(&request).and_then(|command| self.plan_admin_task(command));
+        let command = AdminCommand::from_stanza(&request);
+        if let Some(AdminCommand::OccupantId(user)) = &command
+            && let Ok(user) = BareJid::parse(user)
+        {
+            let payload = response_payload(&self.occupant_id_key.occupant_id(&user).to_string());
+            effects.reply(request_id, CommandReply::Response(request.result_reply(Some(&payload))));
+            return;
+        }
+        let planned = command.and_then(|command| self.plan_admin_task(command));
         let has_capacity =
             self.queries.count(|room_query| matches!(room_query, RoomQuery::AdminTask(_))) < PENDING_MAX;
         if !has_capacity {
@@ -92,6 +102,11 @@ impl Room {
                 let query = purge.query(author, shown.unwrap_or(purge.start()));
                 Some((user, RoomAdminAction::Purge(purge, shown), vec![query]))
             }
+            AdminCommand::Erase(erasure) => {
+                let user = BareJid::parse(&erasure.person).ok()?;
+                let query = erasure.query();
+                Some((user, RoomAdminAction::Erase(erasure), vec![query]))
+            }
             _ => None,
         }
     }
@@ -120,6 +135,9 @@ impl Room {
                     next,
                     ..self.purge(now, &purge, &user, query_result, effects)
                 })
+            }
+            (RoomAdminAction::Erase(erasure), [QueryResult::Log(rows)]) => {
+                response_payload(&self.erase_person(now, &erasure, &user, rows, effects))
             }
             _ => {
                 effects.reply(request_id, CommandReply::Failed);
@@ -193,14 +211,7 @@ impl Room {
                 );
             } else {
                 let stamp = stentor_entity_core::stanza::xep_0203_delay::timestamp(now.unix);
-                let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", stamp);
-                self.replace_with_tombstone(
-                    now,
-                    id,
-                    entry,
-                    &retracted.open("moderated", ns::MODERATE).build(),
-                    effects,
-                );
+                self.replace_with_tombstone(now, id, entry, &anonymous_moderation(&stamp), effects);
             }
         }
         self.emit_fact(now, RoomFact::Banned(user), effects);

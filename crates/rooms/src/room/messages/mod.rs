@@ -4,6 +4,7 @@ mod admin_tasks;
 mod authors;
 mod clearing;
 mod corrections;
+mod erasure;
 mod groupchat;
 mod history;
 mod invitations;

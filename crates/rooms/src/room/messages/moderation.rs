@@ -340,17 +340,20 @@ impl Room {
         retracted: &Element,
         effects: &mut Effects,
     ) {
+        self.withdraw_message(now, id, &message, effects);
+        let value = LogEntry { stanza: tombstone(&message.stanza, retracted), ..message }.to_bytes();
+        effects.write(StoreWrite::Amend { id, value: Some(value) });
+    }
+
+    /// Removes a message from everything but the log, in which the caller replaces it.
+    pub(super) fn withdraw_message(
+        &mut self,
+        now: Now,
+        id: LogId,
+        message: &LogEntry,
+        effects: &mut Effects,
+    ) {
         self.emit_fact(now, RoomFact::Retracted { id, message: &message.stanza }, effects);
-        let mut stanza = Stanza::message(MessageType::Groupchat);
-        stanza.set_from(message.stanza.from().cloned());
-        stanza.set_id(message.stanza.id());
-        if let Some(author) = message.stanza.child("occupant-id", ns::OCCUPANT_ID) {
-            stanza.push(&author);
-        }
-        stanza.push(retracted);
-        if let Some(previous) = PreviousMessageId::from_stanza(&message.stanza) {
-            stanza.push(&previous.to_element());
-        }
         self.history.remove(id);
         if is_subject(&message.stanza)
             && self.subject.as_ref().is_some_and(|subject| subject.at == message.at)
@@ -363,9 +366,28 @@ impl Room {
                 other.is_late |= other.id == id;
             }
         }
-        let value = LogEntry { stanza, ..message }.to_bytes();
-        effects.write(StoreWrite::Amend { id, value: Some(value) });
     }
+}
+
+/// The tombstone of a stored message: its author, its id, its place in the log, and the element `retracted`.
+pub(super) fn tombstone(message: &Stanza, retracted: &Element) -> Stanza {
+    let mut stanza = Stanza::message(MessageType::Groupchat);
+    stanza.set_from(message.from().cloned());
+    stanza.set_id(message.id());
+    if let Some(author) = message.child("occupant-id", ns::OCCUPANT_ID) {
+        stanza.push(&author);
+    }
+    stanza.push(retracted);
+    if let Some(previous) = PreviousMessageId::from_stanza(message) {
+        stanza.push(&previous.to_element());
+    }
+    stanza
+}
+
+/// The element of a tombstone that names neither a moderator nor a reason.
+pub(super) fn anonymous_moderation(stamp: &str) -> Element {
+    let retracted = ElementBuilder::new("retracted", ns::RETRACT).attr("stamp", stamp);
+    retracted.open("moderated", ns::MODERATE).build()
 }
 
 /// The query for the message with this id.

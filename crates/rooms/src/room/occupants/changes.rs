@@ -153,6 +153,13 @@ impl Room {
         }
     }
 
+    /// Deletes the record of a nickname that has disappeared, for the erasure of its owner.
+    pub(crate) fn erase_departure(&self, nick: &str, effects: &mut Effects) {
+        if self.presence_changes.at.contains_key(nick) || self.presence_changes.older.contains_key(nick) {
+            effects.delete(LEFT, nick);
+        }
+    }
+
     /// Ends the time in which changes are recent, and forgets the oldest if there are too many.
     pub(crate) fn expire_changes(&mut self, now: Now, effects: &mut Effects) {
         let older_max = if self.hosts.is_clustered && !self.occupants.is_empty() { OLDER_MAX } else { 0 };

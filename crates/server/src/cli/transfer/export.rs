@@ -116,7 +116,12 @@ fn export(
         summary: TransferSummary::default(),
     };
     match address.local() {
-        Some(_) => run.export_owner(&TransferOwner::Account(address.to_string()))?,
+        Some(_) => {
+            run.export_owner(&TransferOwner::Account(address.to_string()))?;
+            let note = "What the person has written in rooms and PubSub nodes is not part of the account. The \
+                        export in the console, on the account page and by `user.export` has the room messages.";
+            run.summary.notes.push(note.to_owned());
+        }
         None => run.export_domain(&domain)?,
     }
     if let Some((peer, advice)) = export_format.map(ExportFormat::peer) {
