@@ -67,6 +67,11 @@ impl TestDatabase {
         Self::start(DatabaseEngine::Postgres).unwrap()
     }
 
+    /// Starts MongoDB. Panics if it is missing or does not start.
+    pub fn mongodb() -> Self {
+        Self::start(DatabaseEngine::MongoDb).unwrap()
+    }
+
     /// Environment variables for a server in `folder`.
     pub fn settings(&self, folder: &Path) -> [(&'static str, String); 4] {
         let Self { user, address, name, .. } = self;

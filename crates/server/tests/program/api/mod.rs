@@ -5,6 +5,7 @@ mod chat_changes;
 mod chats;
 mod dashboard;
 mod devices;
+mod erasure;
 mod export;
 mod full_queues;
 mod generated_clients;
