@@ -1,5 +1,6 @@
 //! Admin tasks: announcements, lists of invitations and reports, bans, traces, storage usage, and rules.
 
+mod erasure;
 mod lists;
 mod purge;
 mod rules;
