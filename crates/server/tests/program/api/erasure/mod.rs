@@ -54,7 +54,7 @@ const STORED: &[(&str, &str)] = &[
     ("zqxownitem", "diary@"),
     ("zqxuser", "+groups"),
     ("zqxreport", "example.org"),
-    ("zqxdirect", "+webhook"),
+    ("zqxoffline", "+webhook"),
 ];
 
 /// The words that the export has.
@@ -130,9 +130,10 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
     let download = story::play(&api);
     assert_none("not stored", || {
         let rows = marked_rows(&api);
-        let is_stored =
-            |word, owner| rows.iter().any(|row| row.owner.starts_with(owner) && row.text.contains(word));
-        STORED.iter().filter(|(word, owner)| !is_stored(*word, *owner)).collect()
+        let is_stored = |word: &str, owner: &str| {
+            rows.iter().any(|row| row.owner.starts_with(owner) && row.text.contains(word))
+        };
+        STORED.iter().filter(|(word, owner)| !is_stored(word, owner)).collect()
     });
     let files = marked_files(&api).join("\n");
     for part in ["owners/zqxuser", "hours/", "zqxfile", "zqxcontent"] {
@@ -297,11 +298,10 @@ fn kept_files_and_room_messages_outlive_an_account_and_are_not_its_successors() 
 
     api.server.ensure_account(JULIET);
     write("by the second");
-    let xml = api.call("user.export", json!({ "jid": JULIET }))["xml"].to_string();
-    assert!(
-        xml.contains("by the second") && !xml.contains("by the first") && xml.contains("an earlier account"),
-        "{xml}"
-    );
+    let export = || api.call("user.export", json!({ "jid": JULIET }))["xml"].to_string();
+    wait_for("the room has the message", || export().contains("by the second"));
+    let xml = export();
+    assert!(!xml.contains("by the first") && xml.contains("an earlier account"), "{xml}");
     let summary = api.run(&format!("export {JULIET} --folder moved"));
     assert!(summary.contains("has the room messages") && summary.contains("welcome message"), "{summary}");
     let moved = fs::read_to_string(api.server.folder().join("moved/export.xml")).unwrap();

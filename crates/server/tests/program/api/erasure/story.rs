@@ -160,8 +160,8 @@ impl Story<'_> {
         }
         write(&mut self.person, TICKET, "t1", "<body>zqxticket</body>");
         write(&mut self.person, TICKET, "t2", &format!("<body>zqxedited</body>{}", correction("t1")));
-        let content = format!("<body>romeo in the ticket</body>{}", mention(PERSON));
-        write(&mut self.romeo, TICKET, "t3", &content);
+        write(&mut self.romeo, TICKET, "r1", "<body>romeo in the ticket</body>");
+        write(&mut self.romeo, TICKET, "r2", &format!("<body>a question</body>{}", mention(PERSON)));
         let id = self.last_id(TICKET);
         write(
             &mut self.person,
