@@ -69,8 +69,8 @@ pub(crate) enum ExchangeState {
     Provider(String, provider::ErrorChallenge),
     /// The provider's response.
     ProviderPending(provider::ErrorChallenge),
-    /// OAUTHBEARER: the client's response to the error challenge.
-    BearerRejected,
+    /// OAUTHBEARER: the client's response to the error challenge, after which the login is refused for this reason.
+    BearerRejected(LoginRefusal),
     /// Nothing: the exchange has ended.
     Done,
 }
@@ -166,7 +166,7 @@ impl SaslExchange {
             ExchangeState::Provider(domain, error_challenge) => {
                 provider::message(self.mechanism, domain, error_challenge, message)
             }
-            ExchangeState::BearerRejected => Err(LoginRefusal::DeniedByProvider),
+            ExchangeState::BearerRejected(refusal) => Err(refusal),
             // XEP-0175 2: a guest may send trace information, which is ignored.
             ExchangeState::Anonymous(identity) => {
                 Ok((ExchangeState::Done, SaslStep::Success { identity, data: None }))

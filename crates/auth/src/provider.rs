@@ -95,14 +95,17 @@ pub(crate) fn verdict(
     error_challenge: ErrorChallenge,
     verdict: ProviderVerdict,
 ) -> Result<(ExchangeState, SaslStep), LoginRefusal> {
-    match (verdict, error_challenge) {
-        (Ok(identity), _) => Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
-        // RFC 7628 3.2.3: the failure follows the client's response to this challenge.
-        (Err(SaslFailure::NotAuthorized), Some(error_challenge)) => {
-            Ok((ExchangeState::BearerRejected, SaslStep::Challenge(error_challenge)))
-        }
-        (Err(SaslFailure::NotAuthorized), None) => Err(LoginRefusal::DeniedByProvider),
-        (Err(failure), _) => Err(failure.into()),
+    let refusal = match verdict {
+        Ok(identity) => return Ok((ExchangeState::Done, SaslStep::Success { identity, data: None })),
+        Err(SaslFailure::NotAuthorized) => LoginRefusal::DeniedByProvider,
+        Err(SaslFailure::CredentialsExpired) => SaslFailure::CredentialsExpired.into(),
+        Err(failure) => return Err(failure.into()),
+    };
+    // RFC 7628 3.2.3: the failure follows the client's response to this challenge. OAuth has no status for an expired
+    // token but `invalid_token` (RFC 6750 3.1), so only the failure tells the two apart.
+    match error_challenge {
+        Some(challenge) => Ok((ExchangeState::BearerRejected(refusal), SaslStep::Challenge(challenge))),
+        None => Err(refusal),
     }
 }
 
@@ -139,6 +142,21 @@ fn account(authzid: &str, domain: &str) -> Result<BareJid, SaslFailure> {
 mod tests {
     use super::*;
     use SaslFailure::{InvalidAuthzid, MalformedRequest};
+
+    #[test]
+    fn expired_token_has_its_own_condition_with_and_without_a_challenge() {
+        for condition in [SaslFailure::CredentialsExpired, SaslFailure::NotAuthorized] {
+            assert_eq!(
+                verdict(None, Err(condition)).err().map(|refusal| refusal.condition()),
+                Some(condition)
+            );
+            let bearer = verdict(Some(b"error".to_vec()), Err(condition));
+            let Ok((ExchangeState::BearerRejected(refusal), SaslStep::Challenge(challenge))) = bearer else {
+                panic!("RFC 7628 3.2.2: no challenge before {condition}");
+            };
+            assert_eq!((refusal.condition(), &challenge[..]), (condition, &b"error"[..]));
+        }
+    }
 
     #[test]
     fn bearer_messages_are_read_strictly() {

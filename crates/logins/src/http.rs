@@ -150,6 +150,7 @@ impl HttpLoginProvider {
             id: id.and_then(text),
             issuer: "http".to_owned(),
             claims: None,
+            issued_at: None,
             password_changed: password_changed.and_then(text),
         }))
     }
@@ -269,6 +270,7 @@ mod tests {
         match verdict {
             Ok(person) => person.id.map_or_else(|| "yes".to_owned(), |id| format!("yes {id}")),
             Err(ProviderLoginError::Denied(_)) => "no".to_owned(),
+            Err(ProviderLoginError::Expired(_)) => "expired".to_owned(),
             Err(ProviderLoginError::Unavailable(_)) => "down".to_owned(),
         }
     }

@@ -29,6 +29,8 @@ pub struct ProviderIdentity {
     pub issuer: String,
     /// The claims of a signed token, as JSON.
     pub claims: Option<String>,
+    /// When a signed token was issued (`iat`), in whole seconds since 1970 UTC.
+    pub issued_at: Option<u64>,
 }
 
 /// The provider gave no trustworthy response. This says nothing about the user.
@@ -42,6 +44,9 @@ pub enum ProviderLoginError {
     /// The provider denied the login. This counts as a wrong password.
     #[error("{0}")]
     Denied(String),
+    /// The token has a valid signature, but is too old. The client learns this, so that it gets a new one.
+    #[error("{0}")]
+    Expired(String),
     /// The client may try again later.
     #[error(transparent)]
     Unavailable(#[from] ProviderUnavailableError),

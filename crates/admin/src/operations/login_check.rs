@@ -72,7 +72,7 @@ impl Operation for Check {
         let result = match context.providers.for_domain(jid.domain()) {
             Some(gate) => match verify_with_provider(&gate, &jid, secret, &mut login_trace).await {
                 Ok(person) => check_account(context, &jid, &person, &mut login_trace).await?,
-                Err(ProviderLoginError::Denied(why)) => {
+                Err(ProviderLoginError::Denied(why) | ProviderLoginError::Expired(why)) => {
                     Err(ProviderLoginError::Denied(caller.redact_provider_reason(why)))
                 }
                 Err(ProviderLoginError::Unavailable(why)) => {
@@ -176,6 +176,9 @@ async fn check_account(
     identity: &ProviderIdentity,
     login_trace: &mut LoginTrace,
 ) -> OperationResult<LoginStepResult> {
+    if let Err(error) = context.providers.check_token_age(jid, identity).await {
+        return Ok(Err(error));
+    }
     let (admission, step) = match context.providers.external_state(jid).await? {
         None if context.providers.is_reserved(jid).await? => (AdmissionOutcome::Reserved, ""),
         None => (AdmissionOutcome::Created, "there is no account yet; the first login creates it"),

@@ -1,9 +1,10 @@
-//! The records that a host keeps of its removed accounts. They reserve the names, and show whose files to delete.
+//! The records that a host keeps of its removed accounts. They reserve the names, and show whose files to delete
+//! and which login tokens are outdated.
 
 use super::records::CREDENTIALS;
 use super::records::collection::{ACCOUNT, STATE};
 use crate::{HostProfile, stored};
-use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery, StoreWrite, WriteSet};
+use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery, StoreWrite, StoredRecord, WriteSet};
 use stentor_xmpp::BareJid;
 
 /// One record for the localpart of each removed account.
@@ -17,9 +18,30 @@ pub fn removed_name_query(name: &str) -> StoreQuery {
 /// True if the result of [`removed_name_query`] reserves the name at the time `unix`.
 pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>, unix: u64) -> bool {
     let Some(QueryResult::Record(Some(record))) = result else { return false };
-    let removed =
-        stored::decode::<serde_json::Value>(&record.value).and_then(|value| value.get("at")?.as_u64());
+    let removed = time_in(record, "at");
     removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
+}
+
+/// True if a token from this second (`iat`) is older than the last removal of an account with its name. `removed` is the
+/// record of [`removed_name_query`], and `created` the record `created` of the name's present account.
+///
+/// A token from the second of the removal is not older, because a backend may delete, create and sign at once.
+pub fn is_issued_before_removal(
+    issued_at: u64,
+    removed: &StoredRecord,
+    created: Option<&StoredRecord>,
+) -> bool {
+    // Only the host's record proves a removal, but its time is that of a notice, which may have been late. The account's
+    // time is the last id of its log, which a name without an account can have too.
+    let noticed = time_in(removed, "at");
+    let previous =
+        created.and_then(|created| time_in(created, "previous").or_else(|| time_in(created, "at")));
+    noticed.into_iter().chain(previous).min().is_some_and(|removal| issued_at < removal / 1_000)
+}
+
+/// A time in a record, in milliseconds since 1970 UTC.
+fn time_in(record: &StoredRecord, key: &str) -> Option<u64> {
+    stored::decode::<serde_json::Value>(&record.value)?.get(key)?.as_u64()
 }
 
 /// Finds the files to remove together with their account. The proof of a removal is the record that the host keeps of
@@ -60,7 +82,7 @@ impl UploadCleanup {
                 QueryResult::Record(Some(_)),
                 QueryResult::Record(Some(_)),
                 QueryResult::Record(Some(created)),
-            ] => stored::decode::<serde_json::Value>(&created.value)?.get("at")?.as_u64(),
+            ] => time_in(created, "at"),
             _ => None,
         }
     }

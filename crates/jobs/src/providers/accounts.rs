@@ -2,8 +2,8 @@
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection, is_name_reserved,
-    is_new_password, is_suspension, removed_name_query,
+    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection,
+    is_issued_before_removal, is_name_reserved, is_new_password, is_suspension, removed_name_query,
 };
 use stentor_entity_core::protocol::accounts::{
     AdmitLogin, AdmitLoginResponse, CreateExternalAccount, ExpireSessions, SuspendAccount,
@@ -113,6 +113,35 @@ impl ProviderRegistry {
             }
             _ => Err(no_response_error()),
         }
+    }
+
+    /// True if the person's token was issued before an account with this name was removed, and so was meant for that
+    /// one. False for a token without `iat`, and while the name is reserved, which has its own error.
+    ///
+    /// # Errors
+    /// The store did not respond.
+    pub(super) async fn is_for_removed_account(
+        &self,
+        jid: &BareJid,
+        identity: &ProviderIdentity,
+    ) -> ControlResult<bool> {
+        let Some((issued_at, name)) = identity.issued_at.zip(jid.local()) else { return Ok(false) };
+        let host = EntityKey::User(jid.to_domain());
+        let removed = match self.administration.read(host, vec![removed_name_query(name)]).await.pop() {
+            Some(QueryResult::Record(Some(removed))) => removed,
+            Some(QueryResult::Record(None)) => return Ok(false),
+            _ => return Err(no_response_error()),
+        };
+        let query = StoreQuery::Record { collection: collection::STATE, key: "created".into() };
+        let Some(QueryResult::Record(created)) =
+            self.administration.read(EntityKey::User(jid.clone()), vec![query]).await.pop()
+        else {
+            return Err(no_response_error());
+        };
+        if created.is_none() && self.is_reserved(jid).await? {
+            return Ok(false);
+        }
+        Ok(is_issued_before_removal(issued_at, &removed, created.as_ref()))
     }
 
     /// Creates the account or links it to the provider, and lifts a suspension by the provider. It writes nothing if

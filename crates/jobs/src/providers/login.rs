@@ -104,6 +104,7 @@ impl ProviderRegistry {
                 Some(reason) => (SaslFailure::AccountDisabled, reason.to_owned()),
             },
             Err(ProviderLoginError::Denied(reason)) => (SaslFailure::NotAuthorized, reason),
+            Err(ProviderLoginError::Expired(reason)) => (SaslFailure::CredentialsExpired, reason),
             Err(ProviderLoginError::Unavailable(ProviderUnavailableError(reason))) => {
                 self.record_outcome(ProviderOutcome::Unavailable);
                 provider.log_outage(&login.domain, &reason);
@@ -123,6 +124,7 @@ impl ProviderRegistry {
         login: &ProviderLogin,
     ) -> Result<(BareJid, AdmissionOutcome), ProviderLoginError> {
         let (account, person) = provider.identify(login, &mut LoginTrace::default()).await?;
+        self.check_token_age(&account, &person).await?;
         let admission = match &provider.provider {
             LoginProvider::Jwt(jwt) => {
                 self.admit_confirmed(&account, &person, token_expiry_cutoff(jwt)).await
@@ -144,6 +146,26 @@ impl ProviderRegistry {
             check_reply(&key, reply).map_err(|error| ProviderUnavailableError(error.message))?;
         }
         Ok((account, admission))
+    }
+
+    /// Refuses a token that was issued for an earlier account with this name. Changes nothing.
+    ///
+    /// # Errors
+    /// The token is that old, or the store did not respond.
+    pub async fn check_token_age(
+        &self,
+        account: &BareJid,
+        person: &ProviderIdentity,
+    ) -> Result<(), ProviderLoginError> {
+        match self.is_for_removed_account(account, person).await {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(ProviderLoginError::Expired(
+                "the token's iat is before the deletion of an account with this name; if the token is new, check \
+                 the clocks of this server and the issuer"
+                    .to_owned(),
+            )),
+            Err(error) => Err(ProviderUnavailableError(error.message).into()),
+        }
     }
 
     /// Implements [`LoginProviders::confirm`]. If the provider reports the user as disabled, the account is disabled.

@@ -170,7 +170,7 @@ impl JwtProvider {
             true => "the token's signature is invalid".to_owned(),
             false => format!("no key matches the token, which specifies the algorithm {:?}{key}", header.alg),
         };
-        let claims = claims.unwrap_or_else(|| Err(unsigned())).map_err(ProviderLoginError::Denied)?;
+        let claims = claims.unwrap_or_else(|| Err(ProviderLoginError::Denied(unsigned())))?;
         login_trace.record("its signature, validity period, issuer and audience are correct");
         self.check_claims(&header, &claims)
             .and_then(|()| self.user_from_claims(&claims, login.domain))
@@ -178,7 +178,11 @@ impl JwtProvider {
     }
 
     /// The claims of a valid token, or why it is not valid. `None` if no key has signed it.
-    fn decode(&self, login: LoginCredentials<'_>, header: &Header) -> Option<Result<Value, String>> {
+    fn decode(
+        &self,
+        login: LoginCredentials<'_>,
+        header: &Header,
+    ) -> Option<Result<Value, ProviderLoginError>> {
         let mut validation = Validation::new(header.alg);
         validation.leeway = LEEWAY_SECONDS;
         validation.validate_nbf = true;
@@ -197,7 +201,12 @@ impl JwtProvider {
                 Err(error) if *error.kind() == ErrorKind::InvalidSignature => None,
                 Err(error) => {
                     let claims = dangerous::insecure_decode_claims(login.secret).unwrap_or_default();
-                    Some(Err(explain(error.kind(), &claims, issuer.as_deref(), audience.as_deref())))
+                    let reason = explain(error.kind(), &claims, issuer.as_deref(), audience.as_deref());
+                    // The library checks the claims only after the signature.
+                    Some(Err(match error.kind() {
+                        ErrorKind::ExpiredSignature => ProviderLoginError::Expired(reason),
+                        _ => ProviderLoginError::Denied(reason),
+                    }))
                 }
             }
         })
@@ -259,6 +268,7 @@ impl JwtProvider {
         Ok(ProviderIdentity {
             password_changed: None,
             claims: Some(claims.to_string()),
+            issued_at: claims.get("iat").and_then(Value::as_f64).map(|seconds| seconds as u64),
             user: user.to_owned(),
             name: text("name").ok(),
             id: id_claim.as_deref().map(text).transpose()?,

@@ -54,6 +54,7 @@ async fn check(jwt: &JwtProvider, token: &str, expected: &str) {
     let found = match jwt.verify(login, &mut LoginTrace::default()).await {
         Ok(person) => format!("yes: {}.", person.user),
         Err(ProviderLoginError::Denied(why)) => format!("no: {why}"),
+        Err(ProviderLoginError::Expired(why)) => format!("old: {why}"),
         Err(ProviderLoginError::Unavailable(why)) => format!("down: {why}"),
     };
     assert!(found.starts_with(expected), "{token}: {found}, expected {expected}");
@@ -75,7 +76,7 @@ async fn each_claim_is_checked() {
         ),
         (json!({ "sub": "" }), "no: the token has no string claim sub"),
         (json!({ "sub": null }), "no: the token has no string claim sub"),
-        (json!({ "exp": now - 600 }), "no: the token expired"),
+        (json!({ "exp": now - 600 }), "old: the token expired"),
         (json!({ "exp": null }), "no: the token has no valid exp"),
         (json!({ "exp": "never" }), "no: the token has no valid exp"),
         (json!({ "nbf": now + 3_000 }), "no: the token is not valid for another"),
@@ -90,6 +91,18 @@ async fn each_claim_is_checked() {
 }
 
 #[tokio::test]
+async fn time_of_issue_is_read_in_whole_seconds() {
+    let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap();
+    for (iat, expected) in
+        [(json!(7), Some(7)), (json!(7.9), Some(7)), (json!(-7), Some(0)), (json!(null), None)]
+    {
+        let token = by_secret(SECRET, &json!({ "alg": "HS256" }), &json!({ "iat": iat }));
+        let login = LoginCredentials { user: None, domain: "a.example", secret: &token };
+        assert_eq!(jwt.verify(login, &mut LoginTrace::default()).await.unwrap().issued_at, expected, "{iat}");
+    }
+}
+
+#[tokio::test]
 async fn forged_and_malformed_tokens_are_refused() {
     let jwt = with_file(SECRET, |secret_file| JwtSettings { secret_file, ..strict() }).unwrap();
     let plain = json!({ "alg": "HS256" });
@@ -98,6 +111,7 @@ async fn forged_and_malformed_tokens_are_refused() {
     for (token, expected) in [
         (token(&json!({ "alg": "none" }), &same, |_| Vec::new()), "no: this is not a JWT"),
         (token(&plain, &same, |_| Vec::new()), "no: the token's signature is invalid"),
+        (by_secret("other", &plain, &json!({ "exp": 1 })), "no: the token's signature is invalid"),
         (by_secret("other", &own_key, &same), "no: the token's signature is invalid"),
         (by_secret(SECRET, &json!({ "alg": "RS256" }), &same), "no: no key matches"),
         (by_secret(SECRET, &json!({ "alg": "HS256", "crit": ["x"] }), &same), "no: the token is malformed"),

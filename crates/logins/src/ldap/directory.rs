@@ -98,7 +98,9 @@ impl LdapProvider {
     ) -> Result<ProviderUserStatus, ProviderUnavailableError> {
         match self.check_user(user, domain, None, login_trace).await {
             Ok(person) => Ok(ProviderUserStatus::Enabled(person)),
-            Err(ProviderLoginError::Denied(why)) => Ok(ProviderUserStatus::Disabled(why)),
+            Err(ProviderLoginError::Denied(why) | ProviderLoginError::Expired(why)) => {
+                Ok(ProviderUserStatus::Disabled(why))
+            }
             Err(ProviderLoginError::Unavailable(why)) => Err(why),
         }
     }

@@ -129,6 +129,7 @@ async fn directory_failure_is_not_a_wrong_password() {
         let word = match &verdict {
             Ok(_) => "yes",
             Err(ProviderLoginError::Denied(_)) => "no",
+            Err(ProviderLoginError::Expired(_)) => "expired",
             Err(ProviderLoginError::Unavailable(_)) => "later",
         };
         assert_eq!(word, expected, "{verdict:?}");

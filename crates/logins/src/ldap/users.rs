@@ -138,6 +138,7 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
             issuer: "ldap".to_owned(),
             password_changed,
             claims: None,
+            issued_at: None,
         },
         dn,
         primary_group,

@@ -12,7 +12,9 @@ use stentor_testkit::mock_service::MockService;
 const BY_SECRET: &str = "provider = 'jwt'\njwt.secret_file = 'login.secret'\n";
 
 pub(crate) fn token(mut claims: Value) -> String {
-    claims["exp"] = json!(32_503_680_000_u64);
+    if claims["exp"].is_null() {
+        claims["exp"] = json!(32_503_680_000_u64);
+    }
     let [header, claims] =
         [json!({ "alg": "HS256" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
     let message = format!("{header}.{claims}");
@@ -62,6 +64,50 @@ fn first_token_creates_the_account() {
     assert_contains(&run(&server, "user list").unwrap(), JULIET);
     let device = device_token(&server, DOMAIN, "OAUTHBEARER", &bearer("a=juliet", &token_for("juliet")));
     assert_contains(&by_device_token(&server, DOMAIN, &device), "<success");
+    stop(server);
+}
+
+#[test]
+fn only_an_expired_token_with_a_valid_signature_is_called_expired() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let expired = token(json!({ "sub": "juliet", "exp": 1_000 }));
+    assert_contains(&plain(&server, JULIET, &expired).1, "<credentials-expired/>");
+    assert_contains(
+        &sasl2(&server, DOMAIN, "PLAIN", format!("\0juliet\0{expired}").as_bytes(), ""),
+        "<credentials-expired",
+    );
+    let (claims, _) = expired.rsplit_once('.').unwrap();
+    let forged = format!("{claims}.{}", URL_SAFE_NO_PAD.encode([0; 32]));
+    assert_contains(&plain(&server, JULIET, &forged).1, "<not-authorized/>");
+
+    // RFC 7628 3.2.3
+    let mut client = connect(&server, DOMAIN);
+    auth(&mut client, "OAUTHBEARER", &bearer("", &expired));
+    assert_contains(&response(&mut client), &BASE64.encode(r#"{"status":"invalid_token"}"#));
+    client.send("<response xmlns='urn:ietf:params:xml:ns:xmpp-sasl'>AQ==</response>");
+    assert_contains(&response(&mut client), "<credentials-expired/></failure>");
+    drop(client);
+    stop(server);
+}
+
+#[test]
+fn token_from_before_a_deletion_opens_no_new_account() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, BY_SECRET, "");
+    let old = token(json!({ "sub": "juliet", "iat": 1_000 }));
+    assert_contains(&plain(&server, JULIET, &old).1, "<success");
+    run(&server, &format!("user remove {JULIET}")).unwrap();
+    wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
+    assert_contains(&plain(&server, JULIET, &old).1, "<account-disabled/>");
+
+    run(&server, &format!("user add {JULIET} --no-password")).unwrap();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    assert_contains(&plain(&server, JULIET, &token(json!({ "sub": "juliet", "iat": now }))).1, "<success");
+    assert_contains(&plain(&server, JULIET, &old).1, "<credentials-expired/>");
+    let check = run(&server, &format!("check login {JULIET} --password {old}"));
+    assert_contains(&check.unwrap_err(), "before the deletion");
+    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<success");
     stop(server);
 }
 
