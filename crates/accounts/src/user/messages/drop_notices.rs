@@ -10,6 +10,7 @@ use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResou
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::node_model::event;
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
+use stentor_entity_core::stanza::xep_0452_mentions;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{MessageType, Stanza, ns};
 
@@ -80,6 +81,14 @@ pub(super) fn is_server_notice(stanza: &Stanza, hosts: &Hosts) -> bool {
         return event.is_none_or(|event| event::changes_subscription(&event));
     }
     hosts.is_room_service(from.domain()) || hosts.get(from.as_str()).is_some()
+}
+
+/// True for a notice of a room or a node about a state that outlives the notice, such as a membership or a
+/// subscription. A mention is a person's text, and so is an operator's announcement, which comes from a host.
+pub(super) fn is_state_notice(stanza: &Stanza, hosts: &Hosts) -> bool {
+    is_server_notice(stanza, hosts)
+        && stanza.from().is_some_and(|from| hosts.get(from.as_str()).is_none())
+        && !stanza.has_child("mentions", xep_0452_mentions::NS)
 }
 
 impl User {

@@ -1,7 +1,7 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
 use super::absence::AbsenceWatch;
-use super::drop_notices::{DroppedKind, is_server_notice};
+use super::drop_notices::{DroppedKind, is_server_notice, is_state_notice};
 use super::overflow::is_marker;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
@@ -70,6 +70,8 @@ pub(crate) struct InboxEntry {
     pub(super) is_marker: bool,
     /// True if a host, a room or a node has written the entry, and it is no notice of dropped messages.
     pub(super) is_server_notice: bool,
+    /// True if it is a notice that makes room for a person's message ([`is_state_notice`]).
+    pub(super) is_state_notice: bool,
     /// Set if the entry is the server's notice that messages of this kind were dropped.
     notice: Option<DroppedKind>,
     /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
@@ -143,6 +145,7 @@ impl Inbox {
             is_archived,
             is_marker: is_marker(&entry.stanza),
             is_server_notice: notice.is_none() && is_server_notice(&entry.stanza, hosts),
+            is_state_notice: is_state_notice(&entry.stanza, hosts),
             notice,
             has_watch: entry.is_watched,
             stream_position,

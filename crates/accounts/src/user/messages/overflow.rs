@@ -1,16 +1,18 @@
 //! The inbox of an account that is offline for long. When it is full, older messages are evicted if nobody misses them:
-//! read markers and receipts first. For a contact's message, also those that the archive has. These stay there, and
-//! are no longer sent at the next login. If nothing can be evicted, the new message is refused (XEP-0160 3).
+//! read markers and receipts first. For a person's message, the notices of rooms and nodes follow. For a contact's
+//! message, also those that the archive has. These stay there, and are no longer sent at the next login.
+//! If nothing can be evicted, the new message is refused (XEP-0160 3).
 //! The user gets a [notice](super::drop_notices) of what was evicted. An account that a
 //! [backend](super::backend) serves has its own rules.
 
-use super::drop_notices::DroppedKind;
+use super::drop_notices::{DroppedKind, is_state_notice};
 use super::inbox::InboxEntry;
 use crate::user::User;
 use crate::user::sessions::Resource;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::FullQueueNotice;
+use stentor_entity_core::stanza::notification_filter::message_notification_kind;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError, ns};
 
 /// Texts are evicted only if at least this many messages wait. Under a lower limit, a client that does not read the
@@ -67,12 +69,25 @@ impl User {
         let is_text = !is_marker(stanza);
         let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
         let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
+        let displaces_notices =
+            message_notification_kind(stanza).is_some() && !is_state_notice(stanza, &self.hosts);
         let is_evicted_marker =
             |entry: &InboxEntry| !entry.is_error && entry.is_marker && (is_text || entry.is_archived);
-        let is_evicted_text =
-            |entry: &InboxEntry| displaces_texts && !entry.is_error && !entry.is_marker && entry.is_archived;
-        let rules: [EvictionRule<'_>; 2] =
-            [(DroppedKind::Markers, &is_evicted_marker), (DroppedKind::Archived, &is_evicted_text)];
+        let is_evicted_notice = |entry: &InboxEntry| {
+            displaces_notices && !entry.is_error && !entry.is_marker && entry.is_state_notice
+        };
+        let is_evicted_text = |entry: &InboxEntry| {
+            displaces_texts
+                && !entry.is_error
+                && !entry.is_marker
+                && entry.is_archived
+                && !is_evicted_notice(entry)
+        };
+        let rules: [EvictionRule<'_>; 3] = [
+            (DroppedKind::Markers, &is_evicted_marker),
+            (DroppedKind::Notices, &is_evicted_notice),
+            (DroppedKind::Archived, &is_evicted_text),
+        ];
         self.evict(now, stanza.size(), &rules, effects)
     }
 

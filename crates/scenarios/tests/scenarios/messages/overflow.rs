@@ -24,7 +24,8 @@ fn is_accepted(scenario: &mut Scenario, from: &str, id: &str, content: &str) -> 
     scenario
         .sends(from, &format!("<message to='juliet@a.example' type='chat' id='{id}'>{content}</message>"));
     let errors = scenario.take(from);
-    assert!(errors.iter().all(|error| error.contains("at most 100 messages")), "{errors:?}");
+    let limit = format!("at most {} messages", scenario.hosts().limits.offline_messages_max);
+    assert!(errors.iter().all(|error| error.contains(&limit)), "{errors:?}");
     errors.is_empty()
 }
 
@@ -64,6 +65,56 @@ fn contacts_message_evicts_archived_offline_message() {
     );
     scenario.advance_time(10);
     assert!(scenario.log("juliet@a.example").concat().contains("id='old0'"), "the archive has it");
+}
+
+/// Romeo opens a room, and makes Juliet a member, of which she gets a notice.
+fn adds_to_room(scenario: &mut Scenario, number: usize) -> String {
+    let room = format!("room{number}@rooms.a.example");
+    scenario.sends(
+        ROMEO,
+        &format!("<presence to='{room}/r'><x xmlns='http://jabber.org/protocol/muc'/></presence>"),
+    );
+    let defaults = "<query xmlns='http://jabber.org/protocol/muc#owner'><x xmlns='jabber:x:data' type='submit'/></query>";
+    scenario.sends(ROMEO, &format!("<iq type='set' id='c' to='{room}'>{defaults}</iq>"));
+    let item = "<item jid='juliet@a.example' affiliation='member'/>";
+    let query = format!("<query xmlns='http://jabber.org/protocol/muc#admin'>{item}</query>");
+    scenario.sends(ROMEO, &format!("<iq type='set' id='a' to='{room}'>{query}</iq>"));
+    scenario.clear();
+    room
+}
+
+#[test]
+fn persons_message_evicts_the_oldest_notice_of_a_room_but_no_mention() {
+    for mut scenario in [Scenario::new(), Scenario::archiving()] {
+        scenario.hosts_mut().limits.offline_messages_max = 4;
+        scenario.come_online(&[ROMEO, NON_CONTACT]);
+        scenario.account("juliet@a.example");
+        let room = adds_to_room(&mut scenario, 0);
+        let mention = "<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:juliet@a.example'/>";
+        scenario.sends(
+            ROMEO,
+            &format!("<message to='{room}' type='groupchat'><body>look</body>{mention}</message>"),
+        );
+        adds_to_room(&mut scenario, 1);
+        adds_to_room(&mut scenario, 2);
+        assert!(
+            !is_accepted(&mut scenario, NON_CONTACT, "marker", MARKER),
+            "{:#?}",
+            scenario.log("juliet@a.example")
+        );
+        assert!(is_accepted(&mut scenario, NON_CONTACT, "1", "<body>first</body>"));
+        scenario.reloads("juliet@a.example");
+        assert!(is_accepted(&mut scenario, NON_CONTACT, "2", "<body>second</body>"));
+        assert!(scenario.limits_reached.concat().contains("Dropped: 1 (notices)"));
+
+        let (waiting, notices) = waiting(&mut scenario);
+        let expected = ["<mentions", "from='room2@", "first", "second"];
+        assert!(
+            waiting.len() == 4 && waiting.iter().zip(expected).all(|(message, part)| message.contains(part)),
+            "{waiting:#?}"
+        );
+        assert!(matches!(&*notices, [notice] if notice.contains("Check your rooms")), "{notices:?}");
+    }
 }
 
 #[test]
