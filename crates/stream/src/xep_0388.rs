@@ -60,7 +60,7 @@ impl InlineRequests {
         let response = element.child("initial-response", ns::SASL2).map(|response| response.text());
         let response = response.map(|text| payload::decode_response(text.trim())).transpose()?;
         let client = ClientLogin::parse(&element);
-        let inline = Self {
+        let mut inline = Self {
             resume: command(&element, "resume").and_then(|sm_element| match sm_element {
                 SmElement::Resume { previd, h } => Some((previd, h)),
                 _ => None,
@@ -85,6 +85,9 @@ impl InlineRequests {
             client,
             ..Self::default()
         };
+        if let Some((client, bind)) = inline.client.as_mut().zip(inline.bind.as_ref()) {
+            client.tag.clone_from(&bind.tag);
+        }
         Ok((inline, response))
     }
 

@@ -25,6 +25,8 @@ pub struct ClientLogin {
     pub device: Option<String>,
     /// The suffix of the client's resources.
     pub resource: String,
+    /// The prefix that the client wants for its resource (XEP-0386 3.2).
+    pub tag: Option<String>,
     /// The number of the token that the client used to log in, and whether this token is revoked.
     pub used: Option<(String, bool)>,
     /// The number of the client's next token, and the token's mechanism.

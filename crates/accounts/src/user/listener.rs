@@ -133,6 +133,10 @@ pub(crate) type GroupMemberships = BTreeMap<String, GroupMembership>;
 /// A client that a service can wake.
 pub(crate) struct WakeableClient<'a> {
     pub client: &'a str,
+    /// The name under which a backend has registered it, if `client` is a resource with that tag (XEP-0386).
+    pub tag: Option<&'a str>,
+    /// The first resource with that tag that was connected.
+    pub first_client: Option<&'a str>,
     pub service: &'a str,
     /// When it was registered, in milliseconds since 1970 UTC.
     pub since: u64,
@@ -142,6 +146,13 @@ pub(crate) struct WakeableClient<'a> {
     pub woken_at: Option<u64>,
     /// The condition, if the service's last response was an error.
     pub last_error: Option<&'a str>,
+}
+
+impl<'a> WakeableClient<'a> {
+    /// The resources whose device may be the one that is woken.
+    pub(crate) fn holders(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        [self.client].into_iter().chain(self.first_client)
+    }
 }
 
 /// The position of a listener in the list, starting at 1.

@@ -58,20 +58,7 @@ impl Operation for List {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
-        let sessions = sessions::account_sessions(context, &self.jid).await?;
-        let mut devices = known(context, &self.jid).await?;
-        for session in sessions {
-            let name = session.jid.resource().to_owned();
-            let age_seconds = AdminContext::now().saturating_sub(session.since) / 1_000;
-            match devices.iter_mut().find(|(_, resources)| resources.contains(&name)) {
-                Some((device, _)) => device.sessions.push(name),
-                None => {
-                    let device = DeviceEntry { sessions: vec![name], ..unidentified_device(age_seconds) };
-                    devices.push((device, DeviceResources::default()));
-                }
-            }
-        }
-        Ok(devices.into_iter().map(|(device, _)| device).collect())
+        Ok(all(context, &self.jid).await?.into_iter().map(|(device, _)| device).collect())
     }
 
     fn format_output(&self, devices: &Self::Output) -> Vec<String> {
@@ -105,7 +92,7 @@ fn row(device: &DeviceEntry) -> Vec<String> {
 pub struct Remove {
     /// The account's address
     pub jid: AccountJid,
-    /// The device's id, or its first characters
+    /// The device's id, its first characters, or the id that the device had when it was registered for push
     pub id: String,
 }
 
@@ -122,7 +109,8 @@ impl Operation for Remove {
         let Self { jid, id } = self;
         let known = known(context, &jid).await?;
         let ids = known.iter().filter_map(|(device, _)| device.id.as_deref());
-        let meant = matching_ids(ids, &id);
+        let aliases = known.iter().flat_map(|(_, resources)| &resources.push_ids).map(String::as_str);
+        let meant = matching_ids(ids.chain(aliases), &id);
         let whole = match meant[..] {
             [whole] => whole,
             [] => {
@@ -185,6 +173,8 @@ struct DeviceResources {
     suffix: String,
     /// The resources that the device has chosen.
     chosen: Vec<String>,
+    /// The ids that its push registrations have by themselves. `push.register` returns one before the first login.
+    push_ids: Vec<String>,
 }
 
 impl DeviceResources {
@@ -194,6 +184,34 @@ impl DeviceResources {
     }
 }
 
+/// The device that has the push registration which was made under this name.
+pub(super) async fn registered_as(
+    context: &AdminContext,
+    jid: &BareJid,
+    name: &str,
+) -> OperationResult<Option<DeviceEntry>> {
+    let id = format!("{RESOURCE_ID_PREFIX}{name}");
+    let found = all(context, jid).await?.into_iter().find(|(_, resources)| resources.push_ids.contains(&id));
+    Ok(found.map(|(device, _)| device))
+}
+
+/// All devices, each with its resources and sessions.
+async fn all(context: &AdminContext, jid: &BareJid) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
+    let sessions = sessions::account_sessions(context, jid).await?;
+    let mut devices = known(context, jid).await?;
+    for session in sessions {
+        let name = session.jid.resource().to_owned();
+        match devices.iter_mut().find(|(_, resources)| resources.contains(&name)) {
+            Some((device, _)) => device.sessions.push(name),
+            None => {
+                let device = DeviceEntry { sessions: vec![name], ..unidentified_device(age(session.since)) };
+                devices.push((device, DeviceResources::default()));
+            }
+        }
+    }
+    Ok(devices)
+}
+
 /// The devices that have an id, each with its resources: those that identify themselves, and those that get push
 /// notifications.
 async fn known(
@@ -201,16 +219,23 @@ async fn known(
     jid: &BareJid,
 ) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
     let mut devices = installations(context, jid).await?;
-    for push::PushEntry { resource, age_seconds, .. } in push::registrations(context, jid).await? {
+    for push::PushEntry { resource, tag, age_seconds, .. } in push::registrations(context, jid).await? {
+        let id = format!("{RESOURCE_ID_PREFIX}{}", tag.as_ref().unwrap_or(&resource));
         match devices.iter_mut().find(|(_, resources)| resources.contains(&resource)) {
-            // A client has a second registration for calls.
-            Some((device, _)) if device.push_resources.contains(&resource) => {}
-            Some((device, _)) => device.push_resources.push(resource),
+            Some((device, resources)) => {
+                // A client has a second registration for calls.
+                if !device.push_resources.contains(&resource) {
+                    device.push_resources.push(resource);
+                }
+                resources.push_ids.push(id);
+            }
             None => {
-                let id = Some(format!("{RESOURCE_ID_PREFIX}{resource}"));
                 let push_resources = vec![resource.clone()];
-                let device = DeviceEntry { id, push_resources, ..unidentified_device(age_seconds) };
-                devices.push((device, DeviceResources { suffix: String::new(), chosen: vec![resource] }));
+                let device =
+                    DeviceEntry { id: Some(id.clone()), push_resources, ..unidentified_device(age_seconds) };
+                let resources =
+                    DeviceResources { suffix: String::new(), chosen: vec![resource], push_ids: vec![id] };
+                devices.push((device, resources));
             }
         }
     }
@@ -237,6 +262,7 @@ async fn installations(
             device,
             DeviceResources {
                 suffix: resource,
+                push_ids: Vec::new(),
                 chosen: chosen.into_iter().map(|choice| choice.resource).collect(),
             },
         )

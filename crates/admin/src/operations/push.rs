@@ -29,6 +29,8 @@ pub struct Check {
 pub struct PushEntry {
     /// The client's resource.
     pub resource: String,
+    /// The `resource` that was given to `push.register`, if the client uses it as its Bind 2 tag.
+    pub tag: Option<String>,
     /// The client's push service.
     pub service: String,
     /// The client's state: `connected`, `resumable` or `away`.
@@ -106,6 +108,7 @@ fn push(item: ElementRef<'_>) -> PushEntry {
     let text = |name| item.attribute(name).unwrap_or_default().to_owned();
     PushEntry {
         resource: text("resource"),
+        tag: item.attribute("tag").map(str::to_owned),
         service: text("service"),
         state: text("state"),
         age_seconds: since("since").unwrap_or(0),

@@ -35,7 +35,7 @@ pub struct Register {
     /// The device token for FCM or APNs, or the endpoint of a Web Push subscription
     #[arg(allow_hyphen_values = true)]
     pub device: String,
-    /// The resource with which the app connects, so that it gets no notifications while it is open
+    /// The resource or Bind 2 tag with which the app connects, so that it gets no notifications while it is open
     #[arg(long)]
     pub resource: Option<String>,
     /// For Web Push: the subscription's public key
@@ -87,7 +87,7 @@ impl Register {
         Ok(fields)
     }
 
-    /// The request that the client with this resource would send.
+    /// The request that the client with this resource would send. The account tells by the node that it is a backend's.
     fn enable(&self, resource: &str, is_web_push: bool) -> OperationResult<Element> {
         let fields = self.fields(is_web_push)?.into_iter();
         let fields =
@@ -107,7 +107,7 @@ impl Operation for Register {
         OperationTarget::account(&self.jid).detail(self.app.clone())
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeviceEntry> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeviceEntry> {
         let name = self.resource.clone().unwrap_or_else(|| format!("push-{:.12}", digest(&self.device)));
         let client = self.jid.with_resource(&name);
         let client = client.map_err(|why| ControlError::bad_request(format!("invalid resource: {why}")))?;
@@ -117,8 +117,7 @@ impl Operation for Register {
         let enable = Some(self.enable(&resource, is_web_push)?);
         context.send_command(&self.jid, EntityCommand::Describe).await?;
         context.send_request(&self.jid, RegisterPushDevice { resource: resource.clone(), enable }).await?;
-        let all = devices::List { jid: self.jid }.run(context, caller).await?;
-        let registered = all.into_iter().find(|device| device.push_resources.contains(&resource));
+        let registered = devices::registered_as(context, &self.jid, &resource).await?;
         registered
             .ok_or_else(|| ControlError::conflict("the device was removed meanwhile; register it again"))
     }

@@ -15,6 +15,8 @@ elements! { "urn:stentor:clients:1";
         device: Option<String>,
         /// The suffix of the names that the server gives to its resources.
         resource: Option<String>,
+        /// The prefix that it has chosen for these names (XEP-0386).
+        tag: Option<String>,
         /// The number of the token that it has presented, and whether it invalidates that token.
         used: Option<String>,
         forgets: bool = FlagAttribute("forget", "true"),

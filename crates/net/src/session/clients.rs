@@ -152,7 +152,7 @@ fn token_lookup(records: LoginRecords) -> Option<TokenLookup> {
 
 /// Builds the request for the user entity. The token is valid only as long as `credential`.
 fn login_request(login: ClientLogin, credential: Option<String>) -> DeviceLogin {
-    let ClientLogin { id, software, device, resource, used, token, .. } = login;
+    let ClientLogin { id, software, device, resource, tag, used, token, .. } = login;
     let (token, credential) = token.zip(credential).unzip();
     let (token, mechanism) = token.map(|(number, mechanism)| (number, mechanism.name().into())).unzip();
     let forgets = used.as_ref().is_some_and(|used| used.1);
@@ -162,6 +162,7 @@ fn login_request(login: ClientLogin, credential: Option<String>) -> DeviceLogin 
         software,
         device,
         resource: Some(resource),
+        tag,
         used,
         forgets,
         token,

@@ -58,6 +58,7 @@ impl Driver {
             software: None,
             device: None,
             resource: None,
+            tag: None,
             used: None,
             forgets: false,
             token: None,

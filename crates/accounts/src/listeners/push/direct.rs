@@ -121,9 +121,9 @@ impl PushView<'_> {
     pub(super) fn hand_over_missed_calls(&mut self, at: u64, number: u8) {
         let Some(client) = self.client(number) else { return };
         let missed: Vec<_> = client.waiting.extract_if(.., |call| call.ringing(at).is_none()).collect();
-        let resource = client.resource.clone();
+        let Some(client) = self.registration(number) else { return };
         let is_ordinary = |other: &&PushRegistration| {
-            other.resource == resource && !self.is_voip(other) && self.app_for(other.number).is_some()
+            other.has_same_client(client) && !self.is_voip(other) && self.app_for(other.number).is_some()
         };
         let Some(ordinary) = self.clients.iter().find(is_ordinary).map(|other| other.number) else { return };
         for mut call in missed {

@@ -12,6 +12,7 @@ mod queue;
 mod records;
 mod reminders;
 mod schedule;
+mod tags;
 mod tigase;
 mod tigase_rooms;
 mod title;
@@ -121,7 +122,10 @@ impl AccountListener for PushListener {
                 account.add_joined_room(presence);
                 account.wake_dropped_occupant(presence);
             }
-            AccountFact::ClientAwake(name) => account.record_awake(name),
+            AccountFact::ClientAwake(name) => {
+                account.follow_tag(name);
+                account.record_awake(name);
+            }
             AccountFact::ClientExpiring(name) => account.remind(at, name),
             AccountFact::ClientEnded(name) => account.cancel_reminder(name),
             AccountFact::IqResponse(None, response) => match PushResponse::from_stanza(response) {
@@ -200,6 +204,8 @@ impl AccountListener for PushListener {
     fn wakeable(&self) -> Vec<WakeableClient<'_>> {
         let described = self.clients.iter().map(|client| WakeableClient {
             client: &client.resource,
+            tag: client.tag_link.as_ref().map(|link| &*link.tag),
+            first_client: client.first_resource(),
             service: &client.service,
             since: client.since,
             is_disabled: client.is_off,

@@ -50,10 +50,11 @@ pub(super) fn exported(record: &StoredRecord) -> Vec<TransferRecord> {
         clients.push(registration);
     }
     let to_transfer_record =
-        |PushRegistration { service, node, resource, options, tigase, .. }| TransferRecord::Push {
+        |PushRegistration { service, node, resource, tag_link, options, tigase, .. }| TransferRecord::Push {
             service: service.into(),
             node: node.into(),
-            resource: Some(resource.into()),
+            // The suffix of a resource depends on the server's secret.
+            resource: Some(tag_link.map_or(resource, |link| link.tag).into()),
             options: options.map(Into::into),
             tigase: tigase.map(|tigase| stored::encode_sorted(&tigase)),
         };

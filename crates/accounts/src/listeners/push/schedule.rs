@@ -47,7 +47,7 @@ impl PushView<'_> {
     /// True if the client's own filters allow this stanza, and this registration is the client's one for it.
     fn is_wanted(&self, client: &PushRegistration, kind: NotificationKind, stanza: &Stanza) -> bool {
         let is_for_voip = kind == NotificationKind::Call
-            && self.clients.iter().any(|other| other.resource == client.resource && self.is_voip(other));
+            && self.clients.iter().any(|other| other.has_same_client(client) && self.is_voip(other));
         let is_contact = || {
             let item = stanza.from().and_then(|from| self.roster().get(&from.to_bare()));
             item.is_some_and(|item| item.is_listed)

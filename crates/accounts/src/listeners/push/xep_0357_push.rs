@@ -9,6 +9,7 @@ use super::direct::parse_device;
 use super::notification::{Notification, is_default};
 use super::publish::PendingPush;
 use super::queue::InFlightPush;
+use super::tags::TagLink;
 use super::tigase::{self, TigaseOptions};
 use super::{PushListener, PushView};
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, Resource};
@@ -46,6 +47,9 @@ pub(super) struct PushRegistration {
     pub node: Box<str>,
     /// The resource of the client.
     pub resource: Box<str>,
+    /// Set if it was registered under the tag of that resource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tag_link: Option<TagLink>,
     /// The options that the service wants with each publication, as a form.
     pub options: Option<Box<str>>,
     /// When it was made. All times here are in milliseconds since 1970 UTC.
@@ -111,6 +115,7 @@ impl PushRegistration {
             service: self.service.clone(),
             node: self.node.clone(),
             resource: self.resource.clone(),
+            tag_link: self.tag_link.clone(),
             options: self.options.clone(),
             device: self.device.clone(),
             since: self.since,
@@ -191,6 +196,7 @@ fn enable(account: &mut PushView<'_>, service: &Jid, resource: Box<str>, payload
     new.tigase = TigaseOptions::parse(payload)?.map(Box::new);
     account.record_muted_rooms(&mut new);
     new.check_app(account.hosts(), account.jid())?;
+    account.link_tag(&mut new);
     let is_direct = new.own_device(account.jid()).is_some();
     let displaced = account.register(new, is_direct);
     if let Some(displaced) = displaced.filter(|displaced| !displaced.is_off) {
@@ -217,7 +223,7 @@ impl PushListener {
         let is_voip =
             |client: &PushRegistration| is_direct && client.device.as_ref().is_some_and(PushDevice::is_voip);
         let is_of_client =
-            |old: &PushRegistration| old.resource == new.resource && is_voip(old) == is_voip(&new);
+            |old: &PushRegistration| old.has_same_client(&new) && is_voip(old) == is_voip(&new);
         self.remove_where(|old| old.service == new.service && (is_same(old) || is_of_client(old)));
         if !self.dormant.is_empty() && self.clients.len() + self.dormant.len() >= CLIENTS_MAX {
             self.dormant.remove(0);
@@ -260,6 +266,9 @@ impl PushListener {
             let mut item = list.open("client", ns::PUSH);
             item = item.attr("service", &*client.service).attr("resource", &*client.resource);
             item = item.attr("state", state).attr("since", client.since.to_string());
+            if let Some(link) = &client.tag_link {
+                item = item.attr("tag", &*link.tag);
+            }
             if let Some(woken) = client.woken {
                 item = item.attr("woken", woken.to_string());
             }
@@ -317,9 +326,11 @@ impl PushView<'_> {
         Ok(())
     }
 
-    /// Removes the registrations whose resource names match `predicate`.
+    /// Removes the registrations whose present or [first](super::tags) resource matches `predicate`.
     pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
-        self.remove_where(|client| predicate(&client.resource));
+        self.remove_where(|client| {
+            predicate(&client.resource) || client.first_resource().is_some_and(&predicate)
+        });
         self.store_registrations();
     }
 }

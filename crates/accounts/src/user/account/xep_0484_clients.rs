@@ -56,7 +56,7 @@ fn change(
     match access_request {
         AccessRequest::DeviceLogin(given) => return login(user, now.unix, given, all, effects),
         AccessRequest::RecordBoundResource(RecordBoundResource { id, resource }) => {
-            record_bound_resource(user, &id, &resource, all, effects)
+            assign_name_in(user, &resource, Some(&id), all, effects)
         }
         AccessRequest::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
         AccessRequest::DisableAccount(DisableAccount { reason }) if user.account.is_some() => {
@@ -110,14 +110,22 @@ fn login(
             return Err(StanzaCondition::NotAuthorized.into());
         }
     }
+    let mut evicted = None;
     if record.is_none() && records.len() >= CLIENTS_MAX {
-        evict_one(user, now, given.credential.as_deref(), records, effects);
+        evicted = evict_one(user, now, given.credential.as_deref(), records, effects);
     }
     let mut client = known.unwrap_or_else(|| KnownClient::new(now));
     client.seen = now;
     client.software = given.software.map(Into::into);
     client.device = given.device.map(Into::into);
     client.resource = given.resource.unwrap_or_default().into();
+    if let Some(tag) = given.tag.filter(|tag| user.resources.iter().all(|resource| resource.name() != tag)) {
+        // A backend names the device by its tag when it registers it for push, also while it is offline.
+        let others =
+            records.iter().filter(|record| *record.key != *given.id && Some(&*record.key) != evicted);
+        assign_name_in(user, &tag, None, others, effects);
+        assign_name(user, &tag, &mut client, true);
+    }
     match given.used {
         Some(number) if given.forgets => client.revoke_token(&number),
         Some(number) => client.record_token_use(&number),
@@ -141,24 +149,26 @@ fn login(
 /// Makes room for another installation by evicting the least recently seen one. Removed installations go first,
 /// then unused ones. One with a push registration stays, since its record is needed to list and remove it. An account
 /// has fewer registrations than records. `credential` is the digest of the account's credential, if it is known.
-fn evict_one(
+/// Returns the id of the evicted one.
+fn evict_one<'a>(
     user: &User,
     now: u64,
     credential: Option<&str>,
-    records: &[StoredRecord],
+    records: &'a [StoredRecord],
     effects: &mut Effects,
-) {
+) -> Option<&'a str> {
     let is_in_use = |client: &KnownClient| {
         client.valid_tokens(now, credential).next().is_some()
             || user.resources.iter().any(|resource| belongs_to(resource.name(), client))
     };
     let registrations = user.all_listeners().wakeable();
-    let has_push =
-        |client: &KnownClient| registrations.iter().any(|wakeable| belongs_to(wakeable.client, client));
+    let has_push = |client: &KnownClient| {
+        registrations.iter().any(|wakeable| wakeable.holders().any(|name| belongs_to(name, client)))
+    };
     let clients =
         records.iter().map(|record| (record, KnownClient::from_json(&record.value).unwrap_or_default()));
     let evicted = clients.min_by_key(|(_, client)| (has_push(client), is_in_use(client), client.seen));
-    let Some((record, client)) = evicted else { return };
+    let (record, client) = evicted?;
     effects.delete(CLIENTS, record.key.clone());
     if is_in_use(&client) {
         let name = client.device.or(client.software).unwrap_or_else(|| record.key.clone());
@@ -168,23 +178,38 @@ fn evict_one(
         );
         user.notify_limit(&text, effects);
     }
+    Some(&record.key)
 }
 
-/// An installation binds a resource whose name it has chosen itself. From now on, that name belongs to no other.
-fn record_bound_resource(user: &User, id: &str, name: &str, records: &[StoredRecord], effects: &mut Effects) {
+/// Gives a name that an installation has chosen, as its resource or its tag, to the record with the id `owner`, and
+/// takes it from the other records.
+fn assign_name_in<'a>(
+    user: &User,
+    name: &str,
+    owner: Option<&str>,
+    records: impl IntoIterator<Item = &'a StoredRecord>,
+    effects: &mut Effects,
+) {
+    for record in records {
+        let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
+        if assign_name(user, name, &mut client, owner == Some(&record.key)) {
+            effects.put(CLIENTS, record.key.clone(), client.to_json());
+        }
+    }
+}
+
+/// Gives a name to an installation, or takes it away. Returns true if that is a change, which also drops its unused names.
+fn assign_name(user: &User, name: &str, client: &mut KnownClient, is_owner: bool) -> bool {
+    if is_owner == client.bound.iter().any(|bound| &**bound == name) {
+        return false;
+    }
     let is_in_use = |name: &str| {
         user.all_listeners().wakeable().iter().any(|wakeable| wakeable.client == name)
             || user.resources.iter().any(|resource| resource.name() == name)
     };
-    for record in records {
-        let Some(mut client) = KnownClient::from_json(&record.value) else { continue };
-        let is_owner = &*record.key == id;
-        if is_owner != client.bound.iter().any(|bound| &**bound == name) {
-            client.bound.retain(|bound| &**bound != name && is_in_use(bound));
-            client.bound.extend(is_owner.then(|| name.into()));
-            effects.put(CLIENTS, record.key.clone(), client.to_json());
-        }
-    }
+    client.bound.retain(|bound| &**bound != name && is_in_use(bound));
+    client.bound.extend(is_owner.then(|| name.into()));
+    true
 }
 
 /// True if a resource belongs to this installation.
@@ -193,8 +218,8 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
     is_named_by_server || client.bound.iter().any(|bound| &**bound == resource)
 }
 
-/// Removes the device with this id: an installation, or a client that is only known by its resource. An installation can
-/// choose an id that looks like the other kind, so the id removes both.
+/// Removes the device with this id, with its tokens, sessions and push registrations. The id is that of an installation,
+/// or names a resource. An installation can choose an id that looks like the other kind, so the id removes both.
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
@@ -202,24 +227,38 @@ pub(super) fn remove_client(
     records: &[StoredRecord],
     effects: &mut Effects,
 ) -> Result<(), StanzaCondition> {
-    let record = records.iter().find(|record| &*record.key == id);
-    let client = record.and_then(|record| KnownClient::from_json(&record.value));
-    let named = id.strip_prefix(RESOURCE_ID_PREFIX);
-    if client.is_none() && named.is_none() {
-        return Err(StanzaCondition::ItemNotFound);
-    }
-    if let Some(client) = &client {
+    let names =
+        id.strip_prefix(RESOURCE_ID_PREFIX).map(|name| resources_named(user, name)).unwrap_or_default();
+    let mut clients = Vec::new();
+    for record in records {
+        let Some(client) = KnownClient::from_json(&record.value) else { continue };
+        if &*record.key != id && !names.iter().any(|name| belongs_to(name, &client)) {
+            continue;
+        }
         // A tombstone takes its place among the `CLIENTS_MAX` records.
         match client.tombstone() {
-            Some(tombstone) => effects.put(CLIENTS, id, tombstone.to_json()),
-            None => effects.delete(CLIENTS, id),
+            Some(tombstone) => effects.put(CLIENTS, record.key.clone(), tombstone.to_json()),
+            None => effects.delete(CLIENTS, record.key.clone()),
         }
+        clients.push(client);
+    }
+    if clients.is_empty() && names.is_empty() {
+        return Err(StanzaCondition::ItemNotFound);
     }
     let is_removed = |resource: &str| {
-        named == Some(resource) || client.as_ref().is_some_and(|client| belongs_to(resource, client))
+        names.iter().any(|name| name == resource) || clients.iter().any(|client| belongs_to(resource, client))
     };
     user.end_access(now, AccessScope::Devices(&is_removed), &removed_error(), effects);
     Ok(())
+}
+
+/// The resources that a name in a device's id stands for: those of the push registrations that were made under it, or
+/// else itself.
+fn resources_named(user: &User, name: &str) -> Vec<String> {
+    let registrations = user.all_listeners().wakeable();
+    let tagged = registrations.iter().filter(|wakeable| wakeable.tag.unwrap_or(wakeable.client) == name);
+    let holders: Vec<String> = tagged.flat_map(|wakeable| wakeable.holders()).map(str::to_owned).collect();
+    if holders.is_empty() { vec![name.to_owned()] } else { holders }
 }
 
 /// The error that ends the sessions of a removed device.

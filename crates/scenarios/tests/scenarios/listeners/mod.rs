@@ -12,6 +12,7 @@ mod push_apps;
 mod push_content;
 mod push_errors;
 mod push_recovery;
+mod push_tags;
 mod push_tigase;
 mod reports;
 mod scripts;

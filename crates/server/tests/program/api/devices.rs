@@ -4,9 +4,11 @@ use serde_json::{Value, json};
 
 use super::{ApiFixture, JULIET};
 use crate::domains::change_file;
+use crate::providers::sasl2;
+use stentor_testkit::checked::PASSWORD;
 
-#[test]
-fn registered_device_is_listed_until_it_is_removed() {
+/// A server with Juliet's account and the app `web`, and a key for that app's devices.
+fn start_with_app() -> (ApiFixture, Value) {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     // The key of the certificate is of the curve that Web Push needs.
@@ -15,6 +17,49 @@ fn registered_device_is_listed_until_it_is_removed() {
     change_file(&api.server, |text| format!("{text}\n[[push_app]]\n{app}\nprivate_addresses = true\n"));
     api.run("reload");
     let key = api.call("push.list", json!({}))["entries"][0]["public_key"].take();
+    (api, key)
+}
+
+#[test]
+fn session_token_and_registration_of_a_tag_are_one_device() {
+    let (api, key) = start_with_app();
+    let register = || {
+        let input = json!({
+            "jid": JULIET, "app": "web", "device": "http://127.0.0.1/1", "p256dh": key, "auth": "AAAAAAAAAAAAAAAAAAAAAA",
+            "resource": "tag",
+        });
+        api.call("push.register", input)
+    };
+    let listed = || api.call("client.list", json!({ "jid": JULIET })).as_array().unwrap().clone();
+    let log_in = || {
+        let (name, domain) = JULIET.split_once('@').unwrap();
+        let inline = "<bind xmlns='urn:xmpp:bind:0'><tag>tag</tag></bind>\
+                      <request-token xmlns='urn:xmpp:fast:0' mechanism='HT-SHA-256-NONE'/>";
+        let response =
+            sasl2(&api.server, domain, "PLAIN", format!("\0{name}\0{PASSWORD}").as_bytes(), inline);
+        assert!(response.contains("<success"), "{response}");
+    };
+    for (is_registered_first, id) in [(true, "phone"), (true, "/tag"), (false, "phone"), (false, "/tag")] {
+        if is_registered_first {
+            assert_eq!(register()["id"], "/tag");
+        }
+        log_in();
+        if !is_registered_first {
+            assert_eq!(register()["id"], "phone");
+        }
+        let devices = listed();
+        let [device] = &devices[..] else { panic!("{devices:?}") };
+        assert_eq!((&device["id"], &device["has_token"]), (&json!("phone"), &json!(true)));
+        assert_eq!(device["push_resources"].as_array().unwrap().len(), 1, "{device}");
+        api.call("client.remove", json!({ "jid": JULIET, "id": id }));
+        assert!(listed().is_empty(), "{id}: {:?}", listed());
+    }
+    api.stop();
+}
+
+#[test]
+fn registered_device_is_listed_until_it_is_removed() {
+    let (api, key) = start_with_app();
     // No message is sent, so nothing calls the endpoint.
     let register = |changes: Value| {
         let mut input = json!({
