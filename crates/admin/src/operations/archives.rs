@@ -4,6 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_entity_core::stanza::message_kind::MessageRelation;
 use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 use stentor_runtime::RuntimeHandle;
 use stentor_xmpp::{Stanza, ns};
@@ -44,6 +45,16 @@ pub struct ArchiveEntry {
     pub message_id: Option<String>,
     /// The message's id in this archive, as clients see it.
     pub archive_id: Option<String>,
+    /// A second id that the sender gave the message (XEP-0359), if it differs from `message_id`.
+    pub origin_id: Option<String>,
+    /// What the message is: `message`, `correction`, `retraction`, `reaction`, `marker`, `receipt`, `subject`, `mention`
+    /// or `other`. Later versions may add kinds.
+    #[serde(default)]
+    pub kind: String,
+    /// The `message_id` or `origin_id` of the message that this one refers to, unless it names a `target_archive_id`.
+    pub target_message_id: Option<String>,
+    /// The `archive_id`, in its room, of the message that this one refers to.
+    pub target_archive_id: Option<String>,
     /// When the server received the message (XEP-0082).
     pub time: String,
     /// The sender.
@@ -76,12 +87,28 @@ impl ArchiveEntry {
         let text = stanza.child_text("body");
         let [is_removed, is_removal_notice] = removal_marks(&stanza);
         let archive_id = Some(archive_id);
-        Self { message_id, archive_id, time, from, to, text, stanza: written, is_removed, is_removal_notice }
+        let MessageRelation { kind, target_message_id, target_archive_id, origin_id } =
+            MessageRelation::of(&stanza);
+        Self {
+            message_id,
+            archive_id,
+            origin_id,
+            kind: kind.name().to_owned(),
+            target_message_id,
+            target_archive_id,
+            time,
+            from,
+            to,
+            text,
+            stanza: written,
+            is_removed,
+            is_removal_notice,
+        }
     }
 }
 
 /// The values of [`ArchiveEntry::is_removed`] and [`ArchiveEntry::is_removal_notice`] for a message (XEP-0424).
-pub(super) fn removal_marks(message: &Stanza) -> [bool; 2] {
+fn removal_marks(message: &Stanza) -> [bool; 2] {
     // A sender must not hide a text from moderators by adding one of these elements.
     let has_text = message.child_text("body").is_some();
     ["retracted", "retract"].map(|name| !has_text && message.has_child(name, ns::RETRACT))

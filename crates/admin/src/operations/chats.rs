@@ -4,10 +4,10 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
-use stentor_entity_core::mentioning_message;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
 use stentor_entity_core::protocol::conversations::{ChatStatus, ChatSummary, ListChats, MuteChat, ReadChat};
-use stentor_xmpp::Stanza;
+use stentor_entity_core::{ArchivedMessage, mentioning_message};
+use stentor_xmpp::{MessageType, Stanza};
 
 use super::archives::{ArchiveEntry, DeletedMessageCount};
 use crate::cli::{CliError, CliSession, plural, table};
@@ -57,26 +57,9 @@ pub struct ChatEntry {
 
 impl From<ChatSummary> for ChatEntry {
     fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
-        let message = Stanza::parse(&stanza).ok();
-        let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
-        let from = part(|message| message.from().map(ToString::to_string));
-        let to = part(|message| message.to().map(ToString::to_string));
-        let text = part(|message| message.child_text("body"));
-        let message_id = part(|message| message.id().map(str::to_owned));
-        let [is_removed, is_removal_notice] =
-            message.as_ref().map(super::archives::removal_marks).unwrap_or_default();
-        let archive_id = Some(id.clone());
-        let last = ArchiveEntry {
-            message_id,
-            archive_id,
-            time,
-            from,
-            to,
-            text,
-            stanza,
-            is_removed,
-            is_removal_notice,
-        };
+        let message = Stanza::parse(&stanza).unwrap_or_else(|_| Stanza::message(MessageType::Normal));
+        let archived = ArchivedMessage { time, stanza: message, author: None };
+        let last = ArchiveEntry { stanza, ..ArchiveEntry::new(id.clone(), archived) };
         Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
     }
 }

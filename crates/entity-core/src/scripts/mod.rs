@@ -114,7 +114,8 @@ impl ScriptManifest {
 
     /// True if [`ScriptHook::Event`] gets this event.
     pub fn wants(&self, event: &EventDraft<'_>) -> bool {
-        self.events.contains(&event.kind) && event.audience.includes(self.version_of(ScriptHook::Event))
+        self.events.contains(&event.kind)
+            && event.audience.includes(self.version_of(ScriptHook::Event), &self.events)
     }
 }
 

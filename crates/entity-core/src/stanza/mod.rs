@@ -1,6 +1,7 @@
 //! Parts of stanzas that all kinds of entity read and write.
 
 pub mod limit;
+pub mod message_kind;
 pub mod mucsub;
 pub mod notification_filter;
 pub mod response;

@@ -27,10 +27,13 @@ const ENCRYPTED: &[(&str, &str, Option<&str>)] = &[
 ];
 
 /// Elements that mark a message as a retraction or a reaction (XEP-0444). Its text is only for old clients.
-const NON_NOTIFYING: &[(&str, &str)] = &[(ns::RETRACT, "retract"), ("urn:xmpp:reactions:0", "reactions")];
+const NON_NOTIFYING: &[(&str, &str)] = &[(ns::RETRACT, "retract"), (REACTIONS_NS, "reactions")];
 
 /// The namespaces of XEP-0234, without their version.
 const FILE_TRANSFER_NS_PREFIX: &str = "urn:xmpp:jingle:apps:file-transfer:";
+
+/// XEP-0444.
+pub(super) const REACTIONS_NS: &str = "urn:xmpp:reactions:0";
 
 /// XEP-0308.
 const CORRECTION_NS: &str = "urn:xmpp:message-correct:0";

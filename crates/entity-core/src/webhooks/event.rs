@@ -4,6 +4,7 @@ use super::webhook_name;
 use crate::admin_tasks::truncate_text;
 use crate::protocol::InternalElement;
 use crate::protocol::operators::WebhookEventEnvelope;
+use crate::stanza::message_kind::MessageRelation;
 use crate::stanza::xep_0203_delay::timestamp;
 use crate::{InterfaceVersion, protocol};
 use serde::{Deserialize, Serialize};
@@ -200,7 +201,7 @@ impl EventText<'_> {
     }
 }
 
-/// The programs that get an event, by the release for which they were written.
+/// The programs that get an event, by the release for which they were written or by their other events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventAudience {
     /// All.
@@ -209,14 +210,17 @@ pub enum EventAudience {
     Not0_1,
     /// Only those that name 0.2. The event would break those for 0.1, and later ones have a kind of its own for it.
     Only0_2,
+    /// All but those that subscribe to this other kind, which tells them the same.
+    NotSubscribedTo(WebhookEventKind),
 }
 
 impl EventAudience {
-    pub(crate) fn includes(self, written_for: Option<InterfaceVersion>) -> bool {
+    pub(crate) fn includes(self, written_for: Option<InterfaceVersion>, kinds: &[WebhookEventKind]) -> bool {
         match self {
             Self::All => true,
             Self::Not0_1 => written_for != Some(InterfaceVersion::V0_1),
             Self::Only0_2 => written_for == Some(InterfaceVersion::V0_2),
+            Self::NotSubscribedTo(kind) => !kinds.contains(&kind),
         }
     }
 }
@@ -252,10 +256,16 @@ impl<'a> EventDraft<'a> {
 
 /// The fields of every event about a message, added to those in the object `more`.
 pub fn message_data(message: &Stanza, archive_id: Option<&str>, more: Value) -> Value {
+    let relation = MessageRelation::of(message);
+    let bounded = |id: Option<&str>| id.map(|id| truncate_text(id, ID_BYTES_MAX));
     let mut data = json!({
         "from": message.from().map(Jid::as_str),
-        "message_id": message.id().map(|id| truncate_text(id, ID_BYTES_MAX)),
-        "archive_id": archive_id.map(|id| truncate_text(id, ID_BYTES_MAX)),
+        "message_id": bounded(message.id()),
+        "archive_id": bounded(archive_id),
+        "origin_id": bounded(relation.origin_id.as_deref()),
+        "kind": relation.kind.name(),
+        "target_message_id": bounded(relation.target_message_id.as_deref()),
+        "target_archive_id": bounded(relation.target_archive_id.as_deref()),
     });
     if let (Value::Object(data), Value::Object(more)) = (&mut data, more) {
         data.extend(more);

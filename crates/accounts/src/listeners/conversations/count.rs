@@ -11,6 +11,7 @@ use stentor_engine::{LogId, LogRow};
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::protocol::conversations::ChatFolder;
+use stentor_entity_core::stanza::message_kind::read_marker_id;
 use stentor_entity_core::stanza::notification_filter::{
     corrected_id, is_mediated_invitation, message_notification_kind, retracted_id, sender_ids,
 };
@@ -22,18 +23,9 @@ const UNREAD_MAX: u64 = 999;
 /// Entries that are read for one chat. Reactions and receipts stand between its messages.
 const ENTRIES_MAX: usize = 10_000;
 
-/// The id of the message that a marker says was read (XEP-0333). To acknowledge a message implies that.
-pub(super) fn read_marker_id(message: &Stanza) -> Option<String> {
-    child_id(message, "displayed", ns::MARKERS).or_else(|| child_id(message, "acknowledged", ns::MARKERS))
-}
-
 /// The id of the message that an item of the account's node says was read (XEP-0490).
 pub(super) fn synced_marker_id(item: &Element) -> Option<String> {
     Some(item.child("stanza-id", ns::STANZA_IDS)?.attribute("id")?.to_owned())
-}
-
-fn child_id(message: &Stanza, name: &str, namespace: &str) -> Option<String> {
-    Some(message.child(name, namespace)?.attribute("id")?.to_owned())
 }
 
 /// True for the response with which the person declines an invitation to a room.

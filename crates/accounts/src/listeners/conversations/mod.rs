@@ -26,6 +26,7 @@ use records::{ChatListSummary, ReadMarker, SUMMARY};
 use refused_markers::{REFUSED_MARKERS_RECORD, RefusedMarkers};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ChatListRequest, RefreshChats};
+use stentor_entity_core::stanza::message_kind::read_marker_id;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_entity_core::transfer::{ExportStage, ImportResult};
 use stentor_transfer::TransferRecord;
@@ -78,7 +79,7 @@ impl AccountListener for ConversationListener {
             // A list that began later would not know the rooms that are not loaded with the account.
             AccountFact::SubscriptionsOverflow => view.start_list(),
             AccountFact::Sent { message, .. }
-                if !view.replays_read() && count::read_marker_id(message).is_some() =>
+                if !view.replays_read() && read_marker_id(message).is_some() =>
             {
                 view.start_list()
             }
@@ -123,13 +124,13 @@ impl AccountListener for ConversationListener {
             AccountFact::ChatDeleted(with) => view.unmute_deleted(with.as_str()),
             // The person has read the message, even if its sender cannot be told.
             AccountFact::SendRefused(message) => {
-                if let Some((with, id)) = message.to().zip(count::read_marker_id(message)) {
+                if let Some((with, id)) = message.to().zip(read_marker_id(message)) {
                     view.record_read_marker(with, &id);
                 }
             }
             AccountFact::UnreadRequested(ticket) => view.count_unread(ticket),
             AccountFact::Sent { message, is_archived, .. } => {
-                match message.to().zip(count::read_marker_id(message)) {
+                match message.to().zip(read_marker_id(message)) {
                     Some((with, id)) => view.record_read_marker(with, &id),
                     None if is_archived => view.schedule_refresh(),
                     None => {}
@@ -271,7 +272,7 @@ impl ConversationView<'_> {
     fn keep_unarchived_marker(&mut self, message: &Stanza) {
         if message.message_type() != MessageType::Groupchat
             && let Some(with) = message.to()
-            && let Some(id) = count::read_marker_id(message)
+            && let Some(id) = read_marker_id(message)
             && self.archives(with)
         {
             self.record_read_marker(with, &id);

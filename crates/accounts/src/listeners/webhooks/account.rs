@@ -49,9 +49,7 @@ impl AccountListener for AccountWebhooks {
                 };
                 account.emit_message_event(kind, &entry.stanza, entry.is_archived.then_some(id));
             }
-            AccountFact::Missed(message, archived) => {
-                account.emit_message_event(WebhookEventKind::MessageOffline, message, archived)
-            }
+            AccountFact::Missed(message, archived) => account.emit_offline_event(message, archived),
             AccountFact::ItemPublished { node, id, xml }
                 if account.has_webhook(WebhookEventKind::PepPublished) =>
             {
@@ -141,13 +139,24 @@ impl AccountWebhooksView<'_> {
         message: &Stanza,
         archived: Option<LogId>,
     ) {
+        let audience = if self.is_room_notice(message) { EventAudience::Not0_1 } else { EventAudience::All };
+        self.emit_message_event_for(audience, kind, message, archived);
+    }
+
+    /// Emits the event about a stored message for this audience.
+    pub(super) fn emit_message_event_for(
+        &mut self,
+        audience: EventAudience,
+        kind: WebhookEventKind,
+        message: &Stanza,
+        archived: Option<LogId>,
+    ) {
         let is_chat = matches!(message.message_type(), MessageType::Chat | MessageType::Normal);
         if !self.has_webhook(kind) || !is_chat || is_marker(message) {
             return;
         }
         let more = json!({ "account": self.jid().as_str(), "to": message.to().map(Jid::as_str) });
         let data = message_data(message, archived.map(|id| self.ids().encode(id)).as_deref(), more);
-        let audience = if self.is_room_notice(message) { EventAudience::Not0_1 } else { EventAudience::All };
         self.emit_event(EventDraft {
             audience,
             ..EventDraft::new(kind, data).with_text(EventText::Message(message))

@@ -4,12 +4,24 @@
 use super::account::AccountWebhooksView;
 use crate::user::Resource;
 use serde_json::{Value, json};
-use stentor_engine::StoreQuery;
+use stentor_engine::{LogId, StoreQuery};
 use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
 use stentor_entity_core::node_model::item;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
-use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_entity_core::stanza::mucsub::MucSubNode;
+use stentor_entity_core::stanza::notification_filter::message_notification_kind;
+use stentor_entity_core::stanza::xep_0452_mentions::mentioning_message;
+use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
+
+/// The programs that get `message.offline` for a mention from the room of this subscription.
+fn mention_audience(subscription: Option<&RoomSubscription>) -> EventAudience {
+    if subscription.is_some_and(|own| !own.is_over && MucSubNode::Messages.is_in(own.log.nodes)) {
+        EventAudience::NotSubscribedTo(WebhookEventKind::RoomMessageMissed)
+    } else {
+        EventAudience::All
+    }
+}
 
 impl AccountWebhooksView<'_> {
     /// A room's message was passed to the stream in its address.
@@ -97,6 +109,34 @@ impl AccountWebhooksView<'_> {
         if !is_reading {
             self.emit_room_missed_event(message);
         }
+    }
+
+    /// Emits `message.offline`. A subscriber who misses a mention also misses its message in the room, so a program that
+    /// gets `room.message.missed` for that does not get this event too.
+    pub(super) fn emit_offline_event(&mut self, message: &Stanza, archived: Option<LogId>) {
+        let is_mention = self.has_webhook(WebhookEventKind::RoomMessageMissed)
+            && mentioning_message(message).is_some_and(|inner| message_notification_kind(&inner).is_some());
+        let Some(room) = message.from().map(Jid::bare).filter(|_| is_mention) else {
+            return self.emit_message_event(WebhookEventKind::MessageOffline, message, archived);
+        };
+        if self.may_subscribe_unloaded(room) {
+            let query = StoreQuery::Record { collection: SUBSCRIPTIONS, key: room.into() };
+            let mention = message.clone();
+            let is_reading = self.query(vec![query], move |account, results| {
+                let audience = mention_audience(RoomSubscription::from_results(&results).as_ref());
+                account.emit_message_event_for(
+                    audience,
+                    WebhookEventKind::MessageOffline,
+                    &mention,
+                    archived,
+                );
+            });
+            if is_reading {
+                return;
+            }
+        }
+        let audience = mention_audience(self.all_listeners().subscriptions().get(room));
+        self.emit_message_event_for(audience, WebhookEventKind::MessageOffline, message, archived);
     }
 
     pub(super) fn emit_room_missed_event(&mut self, message: &Stanza) {

@@ -49,7 +49,7 @@ impl ReliableDelivery {
             hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == event_draft.receiver.as_ref());
         let subscribed = hosts
             .webhooks_for(kind, domain)
-            .filter(|webhook| event_draft.audience.includes(webhook.written_for));
+            .filter(|webhook| event_draft.audience.includes(webhook.written_for, &webhook.kinds));
         let webhooks: Vec<_> = subscribed.chain(named).collect();
         if webhooks.is_empty() {
             return;

@@ -67,6 +67,56 @@ fn event_follows_the_decision_of_push() {
     assert_eq!(missed(&mut scenario), [""; 0]);
 }
 
+/// Alice mentions Carol. Returns the type and the kind of each event of these webhooks.
+fn mentions_carol<const N: usize>(
+    scenario: &mut Scenario,
+    room: &str,
+    webhooks: [&str; N],
+) -> [Vec<String>; N] {
+    scenario.advance_time(30);
+    for name in webhooks {
+        scenario.receives(name);
+    }
+    let mention = format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{CAROL}'/>");
+    scenario.sends(
+        A,
+        &format!("<message to='{room}' type='groupchat' id='m'><body>look</body>{mention}</message>"),
+    );
+    scenario.advance_time(30);
+    let line = |event: &Value| {
+        [&event["type"], &event["data"]["kind"]].map(|value| value.as_str().unwrap()).join(" ")
+    };
+    webhooks.map(|name| scenario.receives(name).iter().map(line).collect())
+}
+
+#[test]
+fn missed_mention_is_one_event_for_each_webhook() {
+    use WebhookEventKind::{MessageOffline, RoomMessageMissed};
+    let mut scenario = chat(true);
+    scenario.has_webhooks(&[
+        webhook("both", &[MessageOffline, RoomMessageMissed]),
+        webhook("direct", &[MessageOffline]),
+    ]);
+    let expected = [["room.message.missed message"], ["message.offline mention"]];
+    assert_eq!(mentions_carol(&mut scenario, R, ["both", "direct"]), expected);
+
+    // This subscription is not loaded with the account.
+    let room = |number: usize| format!("room{number}@rooms.a.example");
+    for number in 0..150 {
+        declares(&mut scenario, &room(number), &declaration(&[ALICE, CAROL], &[]));
+    }
+    scenario.advance_time(30);
+    scenario.reloads(CAROL);
+    assert_eq!(mentions_carol(&mut scenario, &room(149), ["both", "direct"]), expected);
+
+    // A member who does not subscribe has no other event.
+    scenario.connects(C);
+    scenario
+        .sends(C, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='urn:xmpp:mucsub:0'/></iq>"));
+    scenario.closes(C);
+    assert_eq!(mentions_carol(&mut scenario, R, ["both", "direct"]), [["message.offline mention"]; 2]);
+}
+
 #[test]
 fn each_missed_message_has_one_event_after_a_crash() {
     let mut scenario = chat(true);

@@ -2,6 +2,7 @@
 
 mod absence;
 mod kinds;
+mod message_kinds;
 mod queues;
 mod rooms;
 

@@ -90,6 +90,10 @@ fn retracted_message_is_removed_from_history_search_and_clients() {
     assert_eq!([retract(id), retract(id), retract("x")], [200, 200, 404]);
     juliet.read_until("<reason>spam");
     assert!(!finds(&mut juliet, "pills").contains("<first>"));
+    let entries = api.call("room.history", json!({ "room": ROOM }))["entries"].take();
+    assert_eq!([&entries[0]["kind"], &entries[0]["target_archive_id"]], ["retraction", id], "{entries}");
+    let target = entries.as_array().unwrap().iter().find(|entry| entry["archive_id"] == id).unwrap();
+    assert_eq!((&target["kind"], &target["is_removed"]), (&json!("message"), &json!(true)));
     let history = api.run(&format!("room history {ROOM}"));
     assert!(history.contains("hello") && !history.contains("pills"), "{history}");
     assert_eq!(
