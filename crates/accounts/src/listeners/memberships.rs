@@ -3,18 +3,20 @@
 //! owner would be treated as the same person.
 //!
 //! A name can belong to rooms before it has an account. The rooms are told when it is created, when it is enabled again,
-//! and when its claims change, so that they can subscribe it.
+//! when a ban of its address is lifted, and when its claims change, so that they can subscribe it.
+//!
+//! The account also remembers a room beyond a seal, which has to learn of its removal too. It does not list that room.
 
 use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResult, IqRequest, IqTarget,
-    query_then, respond_with,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, query_then, respond_with,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::collection::{MEMBERSHIPS, STATE, SUBSCRIPTIONS};
-use stentor_entity_core::protocol::accounts::{AccountRooms, ListAccountRooms};
+use stentor_entity_core::protocol::accounts::{AccountRooms, ListAccountRooms, RecheckRooms};
 use stentor_entity_core::protocol::rooms::{RoomMembershipNotice, RoomUserRemoval};
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_entity_core::protocol::{InternalElement, json};
@@ -79,13 +81,20 @@ impl AccountListener for RoomMemberships {
         if iq_target != IqTarget::Operator {
             return None;
         }
+        if let Ok(RecheckRooms {}) = request.decode() {
+            // A room takes the account's message as the sign that it is enabled.
+            if account.status().check_active().is_ok() {
+                account.begin_recheck();
+            }
+            return Some(Ok(HandlerResponse::Empty));
+        }
         let ListAccountRooms { after } = request.decode().ok()?;
         let after = after.unwrap_or_default();
         if !account.has_pages() {
-            return Some(respond_with(&account.page(&after, [&[], &[]])));
+            return Some(account.respond_with_page(&after, [&[], &[]]));
         }
         Some(query_then(page_queries(&after), move |account: &mut MembershipsView<'_>, _, results| {
-            respond_with(&account.page(&after, page_records(&results).unwrap_or_default()))
+            account.respond_with_page(&after, page_records(&results).unwrap_or_default())
         }))
     }
 
@@ -108,6 +117,9 @@ impl AccountListener for RoomMemberships {
             account.remove(room);
         } else if account.status().exists || account.may_be_created() {
             account.add(room);
+        }
+        if notice.is_silent_addition {
+            account.emit(AccountFact::SilentlyAdded(room));
         }
         FilterStep::CONSUMED
     }
@@ -216,6 +228,18 @@ impl MembershipsView<'_> {
             subscriptions: all.into_iter().map(|(room, subscription)| (room, subscription.nick)).collect(),
             next: next.map(str::to_owned),
         }
+    }
+
+    /// Responds with a [page](Self::page), without the rooms beyond a seal.
+    fn respond_with_page(&self, after: &str, records: [&[StoredRecord]; 2]) -> HandlerResult {
+        let is_sealed_off = |room: &str| {
+            let service = room.split_once('@').map_or(room, |(_, service)| service);
+            self.hosts().are_sealed_apart(self.jid().domain(), service)
+        };
+        let mut page = self.page(after, records);
+        page.addresses.retain(|room| !is_sealed_off(room));
+        page.subscriptions.retain(|room, _| !is_sealed_off(room));
+        respond_with(&page)
     }
 
     /// Lets all rooms of the account decide about it again.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use stentor_engine::{ForwardOutcome, LogId, StoredRecord};
 use stentor_entity_core::admin_tasks::reports::UserReport;
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_entity_core::webhooks::EventDraft;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -109,6 +110,12 @@ pub(crate) enum AccountFact<'a> {
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
     /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
     Subscription(&'a str),
+    /// A room to which the account subscribes has got another name, or was closed or opened for writing.
+    RoomDetailsChanged(&'a BareJid, &'a RoomDetails),
+    /// The account has become a member, an admin or an owner of this room, and no notice of that waits for a client.
+    SilentlyAdded(&'a str),
+    /// The account has got a subscription to this room, and no notice of that waits for a client.
+    SilentlySubscribed(&'a str),
     /// A listener has read the subscriptions to these rooms, which are not loaded with the account. Only those with a
     /// record exist.
     SubscriptionsRead { rooms: &'a [Box<str>], records: &'a [StoredRecord] },

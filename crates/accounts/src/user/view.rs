@@ -360,6 +360,18 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         });
     }
 
+    /// True if no client has acknowledged the stored message of this entry.
+    pub(crate) fn is_waiting(&self, id: LogId) -> bool {
+        self.user.inbox.is_held(id).is_some()
+    }
+
+    /// Removes the message of an entry that is not archived, if it still waits for a client.
+    pub(crate) fn withdraw_entry(&mut self, id: LogId) {
+        if self.is_waiting(id) {
+            self.user.withdraw_entry(id, self.out.effects);
+        }
+    }
+
     /// Removes the messages that `predicate` selects, if they still wait for a client.
     pub(crate) fn withdraw_waiting(&mut self, predicate: impl Fn(&Stanza) -> bool + Send + 'static) {
         if self.user.inbox.undelivered().next().is_none() {

@@ -3,7 +3,9 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
 use stentor_entity_core::HostRules;
+use stentor_entity_core::protocol::accounts::RecheckRooms;
 use stentor_xmpp::BareJid;
 
 use super::users;
@@ -12,8 +14,8 @@ use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::listing::CursorPage;
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// Where a person's account is.
@@ -87,7 +89,7 @@ impl Operation for Unban {
             .banned
             .contains(jid.as_str())
         {
-            return Done::OK;
+            return recheck_rooms(context, &jid).await;
         }
         let extent =
             scope.map_or_else(|| "for the whole server".to_owned(), |host| format!("specific to {host}"));
@@ -96,8 +98,23 @@ impl Operation for Unban {
         )))
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the ban is lifted".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        std::iter::once("the ban is lifted".to_owned()).chain(done.warnings.iter().cloned()).collect()
+    }
+}
+
+/// Lets the rooms of an account of this server subscribe it again. An idle room would not notice the end of the ban.
+async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult {
+    if context.hosts().get(jid.domain()).is_none() || context.administration.level() < FormatLevel::NEWEST {
+        return Done::OK;
+    }
+    match context.send_request(jid, RecheckRooms {}).await {
+        Err(error) if error.kind != ControlErrorKind::NotFound => {
+            let warning =
+                "the account did not respond, so its rooms return to its chat list with their next message";
+            Ok(Done { done: true, warnings: vec![warning.to_owned()] })
+        }
+        _ => Done::OK,
     }
 }
 

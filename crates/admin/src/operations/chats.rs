@@ -7,6 +7,7 @@ use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::mentioning_message;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
 use stentor_entity_core::protocol::conversations::{ChatStatus, ChatSummary, ListChats, MuteChat, ReadChat};
+use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_xmpp::Stanza;
 
 use super::archives::{ArchiveEntry, DeletedMessageCount};
@@ -49,14 +50,33 @@ pub struct ChatEntry {
     pub folder: String,
     /// When the chat's mute expires (XEP-0082).
     pub muted_until: Option<String>,
-    /// The archive id of the last message.
+    /// The archive id of the last message. It is empty for a subscribed room that has no message to show.
     pub last_id: String,
-    /// The last message, or its correction.
+    /// The last message, or its correction. With an empty `last_id`, it has no content, and the time of the subscription.
     pub last: ArchiveEntry,
+    /// The room, if the account subscribes to it. Otherwise `null`.
+    pub room: Option<ChatRoom>,
+}
+
+/// A subscribed room in the list of chats.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChatRoom {
+    /// The room's name. `null` if it has none.
+    pub name: Option<String>,
+    /// True if nobody can write in the room (`readonly`).
+    pub closed: bool,
+}
+
+impl From<RoomDetails> for ChatRoom {
+    fn from(RoomDetails { name, is_closed }: RoomDetails) -> Self {
+        Self { name: (!name.is_empty()).then_some(name), closed: is_closed }
+    }
 }
 
 impl From<ChatSummary> for ChatEntry {
-    fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
+    fn from(
+        ChatSummary { with, unread, read, folder, muted_until, id, time, stanza, room }: ChatSummary,
+    ) -> Self {
         let message = Stanza::parse(&stanza).ok();
         let part = |part: fn(&Stanza) -> Option<String>| message.as_ref().and_then(part);
         let from = part(|message| message.from().map(ToString::to_string));
@@ -65,7 +85,7 @@ impl From<ChatSummary> for ChatEntry {
         let message_id = part(|message| message.id().map(str::to_owned));
         let [is_removed, is_removal_notice] =
             message.as_ref().map(super::archives::removal_marks).unwrap_or_default();
-        let archive_id = Some(id.clone());
+        let archive_id = (!id.is_empty()).then(|| id.clone());
         let last = ArchiveEntry {
             message_id,
             archive_id,
@@ -77,7 +97,16 @@ impl From<ChatSummary> for ChatEntry {
             is_removed,
             is_removal_notice,
         };
-        Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
+        Self {
+            with,
+            unread,
+            read_id: read,
+            folder: folder.name().to_owned(),
+            muted_until,
+            last_id: id,
+            last,
+            room: room.map(Into::into),
+        }
     }
 }
 

@@ -1,12 +1,16 @@
 //! `stentor room set`: one call that makes a room what a backend wants it to be.
 
-use clap::Args;
+use std::collections::BTreeSet;
+
+use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, FormatLevel};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::declarations::{DeclaredPerson, RoomDeclaration, RoomDeclared};
+use stentor_entity_core::protocol::declarations::{
+    DeclaredPerson, RoomDeclaration, RoomDeclared, UserRoomPolicy,
+};
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
 
@@ -61,6 +65,10 @@ pub struct Set {
     #[arg(long)]
     #[serde(default)]
     pub keep_bans: bool,
+    /// What to do if a user has created the room, for example by joining its address first [default: keep]
+    #[arg(long, value_name = "ACTION")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_user_created: Option<UserRoomAction>,
     /// A text for the people whose affiliation changes [default: they get no notice]
     #[arg(long, value_name = "TEXT")]
     pub notice: Option<String>,
@@ -71,6 +79,19 @@ pub struct Set {
     pub values: RoomValues,
 }
 
+/// What `room set` does to a room that a user has created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum UserRoomAction {
+    /// Change only what is named, and warn
+    Keep,
+    /// Fail, and change nothing
+    Refuse,
+    /// Remove all people and settings, and set the room like a new one. Its messages stay
+    #[value(alias = "take_over")]
+    TakeOver,
+}
+
 /// A room after `room set`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeclaredRoom {
@@ -78,9 +99,23 @@ pub struct DeclaredRoom {
     pub created: bool,
     /// The named owners, admins and members, in this order.
     pub members: Vec<RoomMemberState>,
+    /// True if a user had created the room, and no earlier call has taken it over.
+    #[serde(default)]
+    pub user_created: bool,
+    /// The ways in which the room may differ from what the caller expects.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl Set {
+    fn policy(&self) -> UserRoomPolicy {
+        match self.if_user_created {
+            None | Some(UserRoomAction::Keep) => UserRoomPolicy::Keep,
+            Some(UserRoomAction::Refuse) => UserRoomPolicy::Refuse,
+            Some(UserRoomAction::TakeOver) => UserRoomPolicy::TakeOver,
+        }
+    }
+
     fn ranked(&self) -> impl Iterator<Item = (&MemberInput, RoomAffiliation)> {
         let ranks = [
             (&self.owners, RoomAffiliation::Owner),
@@ -107,6 +142,7 @@ impl Operation for Set {
         parts.extend((further > 0).then(|| format!("and {further} more")));
         parts.extend(self.remove_others.then(|| "remove others".to_owned()));
         parts.extend(self.keep_bans.then(|| "keep bans".to_owned()));
+        parts.extend((self.policy() == UserRoomPolicy::TakeOver).then(|| "take over".to_owned()));
         OperationTarget::room(&self.room).detail(parts.join(", "))
     }
 
@@ -131,16 +167,29 @@ impl Operation for Set {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeclaredRoom> {
         require_room_service(context, &self.room)?;
         context.require_open(self.room.domain())?;
+        // A cluster member of the previous release would ignore these options.
+        let level = context.administration.level();
+        if self.policy() != UserRoomPolicy::Keep {
+            level
+                .require(FormatLevel::NEWEST, "refusing or taking over a user's room")
+                .map_err(ControlError::not_configured)?;
+        }
         if self.keep_bans {
-            // A cluster member of the previous release would lift the bans.
-            let level = context.administration.level();
             level.require(FormatLevel::NEWEST, "keeping bans").map_err(ControlError::not_configured)?;
         }
         let ranked: Vec<_> = self.ranked().map(|(person, rank)| (person.clone(), rank)).collect();
         let named: Vec<String> = ranked.iter().map(|(person, _)| person.jid.to_string()).collect();
         let declared = ranked.into_iter().map(|(person, rank)| declare(context, caller, person, rank));
-        let mut people: Vec<DeclaredPerson> =
+        let declared: Vec<Option<DeclaredPerson>> =
             stream::iter(declared).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await?;
+        let mut people = Vec::new();
+        let mut erased = BTreeSet::new();
+        for (jid, person) in named.iter().zip(declared) {
+            match person {
+                Some(person) => people.push(person),
+                None => _ = erased.insert(jid.clone()),
+            }
+        }
         people.extend(self.remove.iter().map(|jid| DeclaredPerson {
             jid: jid.to_string(),
             affiliation: RoomAffiliation::None,
@@ -154,6 +203,7 @@ impl Operation for Set {
             people,
             removes_others: self.remove_others,
             keeps_bans: self.keep_bans,
+            if_user_created: self.policy(),
             notice: self.notice,
         };
         let room = EntityKey::Room(self.room.0.clone());
@@ -161,10 +211,20 @@ impl Operation for Set {
         let declared = response.and_then(|response| RoomDeclared::from_element(response.root()));
         let declared =
             declared.ok_or_else(|| ControlError::unexpected("the room did not confirm its settings"))?;
-        let members = settled_members(context, &self.room, named).await?;
-        let members = members.into_iter().map(|member| with_account_state(context, member));
-        let members = stream::iter(members).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await?;
-        Ok(DeclaredRoom { created: declared.is_created, members })
+        let mut warnings = room_warnings(&declaration, &declared);
+        let mut members = settled_members(context, &self.room, named).await?;
+        for member in &mut members {
+            if erased.contains(&member.jid) {
+                member.reason = Some(UnsubscribedReason::NoAccount);
+                warnings.push(format!("{} is left out, because the account was erased", member.jid));
+            }
+        }
+        Ok(DeclaredRoom {
+            created: declared.is_created,
+            members,
+            user_created: declared.was_user_created,
+            warnings,
+        })
     }
 
     fn format_output(&self, room: &DeclaredRoom) -> Vec<String> {
@@ -182,19 +242,45 @@ impl Operation for Set {
             let rows: Vec<_> = room.members.iter().map(row).collect();
             lines.extend(table(&["PERSON", "AFFILIATION", "NICKNAME", "SUBSCRIBED"], &rows));
         }
-        lines.extend(room.members.iter().filter_map(RoomMemberState::warning));
+        let affiliated =
+            room.members.iter().filter(|member| member.affiliation != RoomAffiliation::None.name());
+        lines.extend(affiliated.filter_map(RoomMemberState::warning));
+        lines.extend(room.warnings.iter().cloned());
         lines
     }
 }
 
+/// The warnings that people whom the caller has not named may read the room.
+fn room_warnings(declaration: &RoomDeclaration, declared: &RoomDeclared) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if declared.was_user_created && declaration.if_user_created == UserRoomPolicy::Keep {
+        warnings.push(
+            "a user has created this room, and has chosen its other people and settings; \
+             `if_user_created` can refuse such a room, or take it over"
+                .to_owned(),
+        );
+    }
+    if declared.is_open && !declaration.settings.contains_key("membersonly") {
+        warnings.push(
+            "people who are no members can join and read this room; \
+             set membersonly=1, or membersonly=0 if that is intended"
+                .to_owned(),
+        );
+    }
+    warnings
+}
+
 /// A person for the room, with the name in their profile. A limited caller must learn nothing about the accounts of
 /// another domain.
+///
+/// `None` for an erased account. A backend that repeats its list of members would bring the address back into the room
+/// and its events, and the next owner of the name would inherit the membership.
 async fn declare(
     context: &AdminContext,
     caller: &Caller,
     person: MemberInput,
     affiliation: RoomAffiliation,
-) -> OperationResult<DeclaredPerson> {
+) -> OperationResult<Option<DeclaredPerson>> {
     let jid: BareJid = person.jid.0;
     let is_local = context.hosts().get(jid.domain()).is_some();
     if is_local && !caller.has_rights(AdminRole::Read, Some(jid.domain())) {
@@ -203,35 +289,20 @@ async fn declare(
         )));
     }
     let profile = if is_local { context.profile_summary(&jid).await? } else { None };
-    let has_no_account =
-        is_local && profile.is_none() && context.administration.level() >= FormatLevel::NEWEST;
+    let is_missing = is_local && profile.is_none();
+    if is_missing && context.administration.removed_until(jid.clone()).await == Some(u64::MAX) {
+        return Ok(None);
+    }
+    let has_no_account = is_missing && context.administration.level() >= FormatLevel::NEWEST;
     let default_nick = match (&person.nickname, profile) {
         (None, Some(profile)) => profile.nickname.or(profile.full_name),
         _ => None,
     };
-    Ok(DeclaredPerson {
+    Ok(Some(DeclaredPerson {
         jid: jid.to_string(),
         affiliation,
         nick: person.nickname,
         default_nick,
         has_no_account,
-    })
-}
-
-/// Corrects the room's report about a subscriber whose account is banned, disabled or deleted. The room keeps such a
-/// subscription for the account's return, but nobody gets its messages now.
-async fn with_account_state(
-    context: &AdminContext,
-    member: RoomMemberState,
-) -> OperationResult<RoomMemberState> {
-    if !member.subscribed {
-        return Ok(member);
-    }
-    let account = BareJid::parse(&member.jid).map_err(ControlError::internal)?;
-    let Some(disabled) = context.disabled_record(&account).await? else { return Ok(member) };
-    let reason = match disabled.deletion {
-        Some(_) => UnsubscribedReason::NoAccount,
-        None => UnsubscribedReason::Banned,
-    };
-    Ok(RoomMemberState { subscribed: false, reason: Some(reason), ..member })
+    }))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
@@ -11,7 +12,10 @@ use stentor_entity_core::protocol::declarations::{
 };
 use stentor_xmpp::{BareJid, IqType};
 
-use crate::limits::{SUBSCRIPTION_POLL_INTERVAL_MAX, SUBSCRIPTION_POLL_INTERVAL_MIN, SUBSCRIPTION_WAIT};
+use crate::limits::{
+    CONCURRENT_PROFILE_READS_MAX, SUBSCRIPTION_POLL_INTERVAL_MAX, SUBSCRIPTION_POLL_INTERVAL_MIN,
+    SUBSCRIPTION_WAIT,
+};
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// A person's state in a room.
@@ -122,9 +126,28 @@ pub(super) async fn settled_members(
         let members =
             described.ok_or_else(|| ControlError::unexpected("the room did not describe its members"))?.all;
         if !members.iter().any(is_open) || start.elapsed() >= SUBSCRIPTION_WAIT {
-            return Ok(members.into_iter().map(RoomMemberState::from).collect());
+            let members = members.into_iter().map(|member| with_account_state(context, member.into()));
+            return stream::iter(members).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await;
         }
         tokio::time::sleep(pause).await;
         pause = (2 * pause).min(SUBSCRIPTION_POLL_INTERVAL_MAX);
     }
+}
+
+/// Corrects the room's report about a subscriber whose account is banned, disabled or deleted. The room keeps such a
+/// subscription for the account's return, but nobody gets its messages now.
+async fn with_account_state(
+    context: &AdminContext,
+    member: RoomMemberState,
+) -> OperationResult<RoomMemberState> {
+    if !member.subscribed {
+        return Ok(member);
+    }
+    let account = BareJid::parse(&member.jid).map_err(ControlError::internal)?;
+    let Some(disabled) = context.disabled_record(&account).await? else { return Ok(member) };
+    let reason = match disabled.deletion {
+        Some(_) => UnsubscribedReason::NoAccount,
+        None => UnsubscribedReason::Banned,
+    };
+    Ok(RoomMemberState { subscribed: false, reason: Some(reason), ..member })
 }

@@ -180,7 +180,12 @@ elements! { "urn:stentor:directed:1";
 
 as_json! { "urn:stentor:memberships:1";
     ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
+    RecheckRooms = "recheck" -> (),
 }
+
+/// Lets all rooms to which the account belongs decide about it again. From format level 6.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecheckRooms {}
 
 /// Asks for a page of the rooms to which the account belongs.
 #[derive(Debug, Default, serde::Serialize, serde::Deserialize)]

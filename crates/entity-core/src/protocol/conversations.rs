@@ -1,5 +1,6 @@
 //! Requests about an account's list of chats.
 
+use super::subscriptions::RoomDetails;
 use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:chats:1";
@@ -80,12 +81,15 @@ pub struct ChatSummary {
     pub folder: ChatFolder,
     /// Until when the person has muted it.
     pub muted_until: Option<String>,
-    /// The id of the last message.
+    /// The id of the last message. It is empty for a subscribed room without a message.
     pub id: String,
     /// The time of the last message.
     pub time: String,
     /// The XML of the last message.
     pub stanza: String,
+    /// Set for a room to which the account subscribes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room: Option<RoomDetails>,
 }
 
 /// The folder of a chat. MongooseIM calls it a box.

@@ -21,8 +21,30 @@ pub struct RoomDeclaration {
     /// True if people who are banned from the room stay so, although they are named. From format level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_bans: bool,
+    /// What becomes of a room that a user has created. From format level 6.
+    #[serde(default, skip_serializing_if = "UserRoomPolicy::is_keep")]
+    pub if_user_created: UserRoomPolicy,
     /// The text for the people whose affiliations change. Without one, they are not notified.
     pub notice: Option<String>,
+}
+
+/// What a [`RoomDeclaration`] does to a room that a user has created.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UserRoomPolicy {
+    /// It changes only what it names, as in any other room.
+    #[default]
+    Keep,
+    /// It is refused.
+    Refuse,
+    /// It applies as to a new room. Only the messages stay.
+    TakeOver,
+}
+
+impl UserRoomPolicy {
+    fn is_keep(&self) -> bool {
+        *self == Self::Keep
+    }
 }
 
 /// One person in a [`RoomDeclaration`].
@@ -46,6 +68,12 @@ pub struct DeclaredPerson {
 pub struct RoomDeclared {
     /// True if the room did not exist before.
     pub is_created: bool,
+    /// True if a user had created the room, and no earlier declaration has taken it over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_user_created: bool,
+    /// True if people who are no members can enter the room now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_open: bool,
 }
 
 /// Asks for the state of these people in a room.

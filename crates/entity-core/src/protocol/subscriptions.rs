@@ -3,6 +3,7 @@
 use super::TextContent;
 use crate::account_model::collection::{STATE, SUBSCRIPTIONS};
 use crate::archive::ArchiveIdCipher;
+use crate::room_model::RoomConfig;
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, QueryResult, StoreQuery};
@@ -32,6 +33,30 @@ pub struct RoomSubscription {
     /// Set while it is open whether the person has missed the messages after this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided_after: Option<u64>,
+    /// What the room has last said about itself. From format level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<RoomDetails>,
+    /// When the account got the subscription, in milliseconds since 1970 UTC. From format level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<u64>,
+}
+
+/// The settings of a room that a list of chats shows. After a change, the room sends them to each subscriber's account
+/// as a reliable message, from format level 6.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoomDetails {
+    /// The room's name. It may be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// True if nobody can write in the room.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
+}
+
+impl From<&RoomConfig> for RoomDetails {
+    fn from(config: &RoomConfig) -> Self {
+        Self { name: config.name.clone(), is_closed: config.is_read_only }
+    }
 }
 
 /// The messages between two subscriptions, or during a pause of one: those after `after`, up to `last`.
@@ -105,7 +130,7 @@ pub struct RoomLogRange {
     pub position: u64,
 }
 
-as_json! { NS; RoomSubscription = "subscribed" }
+as_json! { NS; RoomSubscription = "subscribed", RoomDetails = "details" }
 
 elements! { NS;
     /// A reliable message from the room: the subscription has ended after this message. `None` if the room has ended.
@@ -134,5 +159,6 @@ elements! { NS;
 
 one_of! {
     /// An element for an account.
-    pub SubscriberMessage: RoomLogPosition, RoomLogTailNotice, TransientEventMarker, RoomSubscription, RoomSubscriptionEnd
+    pub SubscriberMessage: RoomLogPosition, RoomLogTailNotice, TransientEventMarker, RoomSubscription, RoomSubscriptionEnd,
+    RoomDetails
 }

@@ -76,7 +76,7 @@ pub struct RoomConfig {
     pub shown_roles: BTreeSet<OccupantRole>,
     /// The number of occupants that are shown to the others, besides moderators. Zero means all.
     pub shown_max: usize,
-    /// The roles that may read the list of members, if the room shows addresses.
+    /// The roles that may learn who the members and subscribers are. Admins and owners always may.
     pub list_readers: BTreeSet<OccupantRole>,
     /// True if the service lists the room.
     pub is_public: bool,

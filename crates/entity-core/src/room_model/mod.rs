@@ -1,5 +1,5 @@
 //! The settings, ranks and stored records of a room, as far as others need them: operations and scripts check settings,
-//! and accounts read a room's name and log. The room's behaviour is in the crate `rooms`.
+//! and accounts read a room's settings and log. The room's behaviour is in the crate `rooms`.
 
 mod admission;
 mod affiliations;
@@ -10,7 +10,7 @@ mod message;
 mod privileges;
 mod records;
 pub mod search_terms;
-mod stored_name;
+mod stored_config;
 
 pub use admission::JoinTerms;
 pub use affiliations::{AffiliationRecord, affiliation_query, is_room_member};
@@ -20,4 +20,4 @@ pub use listing::{RANKED, RoomListing, localpart, rank};
 pub use message::{NOTICE_LANGUAGE, RoomMessage, has_content, is_subject, with_stanza_id};
 pub use privileges::{OccupantRole, RoomAffiliation};
 pub use records::{SUBSCRIBER_PREFIX, collection};
-pub use stored_name::{name_query, parse_name};
+pub use stored_config::{config_query, parse_config};

@@ -18,6 +18,10 @@ pub(crate) enum RoomFact<'a> {
     Changed,
     /// The occupants were notified of new settings, with these status codes. `actor` has asked for them.
     Configured { codes: &'a [u16], actor: Option<&'a Jid> },
+    /// The room has got another name, or was closed or opened for writing.
+    DetailsChanged,
+    /// A backend takes the room over from the user who created it. All affiliations are about to be deleted.
+    TakenOver,
     /// The bans, block lists or scripts of the server may have changed.
     RulesChanged,
     /// The affiliations of an earlier import are about to be deleted.

@@ -96,6 +96,8 @@ pub struct Room {
     expiry: ArchiveExpiry,
     /// When it was created, in milliseconds since 1970 UTC.
     created_at: u64,
+    /// True if a user has created it, and no backend has taken it over. From format level 6.
+    is_user_created: bool,
     config: RoomConfig,
     /// The key for the ids of occupants.
     occupant_id_key: OccupantIdKey,
@@ -155,6 +157,7 @@ impl Entity for Room {
             receipts: None,
             expiry: ArchiveExpiry::default(),
             created_at: 0,
+            is_user_created: false,
             config: RoomConfig::default(),
             occupant_id_key: OccupantIdKey::default(),
             subject: None,

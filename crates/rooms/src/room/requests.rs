@@ -246,6 +246,9 @@ impl Room {
             // Most clients look for this setting under this name. Converse.js takes any value for true.
             fields.push(("muc#roominfo_changesubject", flag(true)));
         }
+        if config.is_read_only && request.is_admitted {
+            fields.push(("{urn:stentor:room-config:0}readonly", flag(true)));
+        }
         fields.extend(self.hats.hash().map(|hash| ("hats#hash", hash)));
         if !config.language.is_empty() {
             fields.push(("muc#roominfo_lang", config.language.clone()));

@@ -1,7 +1,7 @@
 //! A listener's view of a room, and the actions that the listener can trigger.
 
 use super::AccessKind;
-use super::lifecycle::RoomLifecycle;
+use super::lifecycle::{RoomCreator, RoomLifecycle};
 use super::listener::{RoomListener, listener_index};
 use super::messages::RoomHistory;
 use super::occupants::{Occupant, OccupantTable, PresenceDetails};
@@ -105,6 +105,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     /// True if the sender of a request may read the room's messages.
     pub(crate) fn may_read(&self, request: RoomRequest<'_>) -> bool {
         self.room.may_read(request)
+    }
+
+    /// True if the sender may learn who the members and subscribers are.
+    pub(crate) fn may_list_members(&self, who: &Jid) -> bool {
+        self.room.may_list_members(who)
     }
 
     /// True if a decision about somebody who has sent no request must begin with [`Self::request_claims`].
@@ -246,7 +251,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         let now = self.now;
         let then = |room: &mut Room, effects: &mut Effects| {
             if !room.lifecycle.exists() {
-                room.create(now, Some(join.user), effects);
+                room.create(now, RoomCreator::User(join.user), effects);
             } else if is_own {
                 room.accept_invitation(now, join.user, effects);
             }
@@ -337,7 +342,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
             room.apply_config(self.now, config, None, effects);
             return;
         }
-        room.create(self.now, None, effects);
+        room.create(self.now, RoomCreator::Operator { owner: None }, effects);
         change(&mut room.config);
         room.put_config(effects);
         room.unlock(self.now, effects);

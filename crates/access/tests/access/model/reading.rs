@@ -107,7 +107,11 @@ impl Model {
                     is_forwarded
                         || (is_subscribed && secret.readers.contains(&person) && !secret.is_retracted)
                 }
-                Place::RoomName(_) | Place::Node(_) => false,
+                Place::RoomName(room) => {
+                    self.participant(room, person).subscription.is_possible()
+                        && self.room(room).name == Some(*token)
+                }
+                Place::Node(_) => false,
             };
             if is_visible {
                 tokens.push((*token, Verdict::Maybe));

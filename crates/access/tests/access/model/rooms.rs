@@ -238,6 +238,12 @@ impl Model {
     pub(super) fn name_room(&mut self, by: Actor, room: Room) {
         self.create_secret(by.person(), Place::RoomName(room), true);
         self.room_mut(room).name = Some(self.token);
+        // A subscriber's chat list has the name, and an app that has requested the list is told of the change.
+        for person in Person::LOCAL {
+            if self.participant(room, person).subscription.is_possible() {
+                self.current_secret().readers.insert(person);
+            }
+        }
     }
 
     pub(super) fn configure(&mut self, by: Actor, room: Room, setting: Setting, is_on: bool) {

@@ -80,7 +80,7 @@ impl UnreadCounter {
         let cipher = view.archive_ids(&chat.with);
         let marked = markers.iter().filter_map(|id| cipher.decode(id)).collect();
         let previous = chat.last;
-        let chat = ChatRecord { last: 0, behind: 0, ..chat };
+        let chat = ChatRecord { last: 0, shown: 0, behind: 0, ..chat };
         Self {
             chat,
             previous,
@@ -191,8 +191,8 @@ impl UnreadCounter {
         if self.is_split { std::mem::take(&mut self.other_chats) } else { BTreeSet::new() }
     }
 
-    /// The chat, unless it has no message any more. A new message brings it back from the archived ones.
-    pub(super) fn finish(mut self, room: Option<&BareJid>) -> Option<ChatRecord> {
+    /// The chat, which may have no message. A new message brings it back from the archived ones.
+    pub(super) fn finish(mut self, room: Option<&BareJid>) -> ChatRecord {
         if self.chat.last != 0
             && let Some(room) = room
         {
@@ -201,6 +201,6 @@ impl UnreadCounter {
         if self.chat.last > self.previous && self.chat.folder == ChatFolder::Archive {
             self.chat.folder = ChatFolder::Inbox;
         }
-        Some(self.chat).filter(|chat| chat.last != 0)
+        self.chat
     }
 }

@@ -12,6 +12,7 @@ mod page;
 mod records;
 mod refresh;
 mod refused_markers;
+mod room_details;
 mod rooms;
 mod transfer;
 mod xep_0430_inbox;
@@ -74,6 +75,7 @@ impl AccountListener for ConversationListener {
         match fact {
             AccountFact::Subscription(room) => view.follow_subscription(room),
             AccountFact::Stored(_, entry) if entry.is_archived => view.track_invitation(&entry.stanza),
+            AccountFact::RoomDetailsChanged(room, details) => view.announce_details(room, details),
             AccountFact::PresenceReceived(presence) => view.take_up_on_join(presence),
             // A list that began later would not know the rooms that are not loaded with the account.
             AccountFact::SubscriptionsOverflow => view.start_list(),

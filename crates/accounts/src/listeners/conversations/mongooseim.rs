@@ -2,9 +2,9 @@
 //! `docs/app-chats.md` lists the requests. All others are refused.
 
 use super::ConversationView;
-use super::page::{self, ChatQuery, add_forwarded};
+use super::page::{self, ChatQuery, LoadedChat, add_forwarded};
 use super::records::ChatRecord;
-use super::refresh::log_rows;
+use super::room_details::add_details;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, query_then, with_subscriptions};
 use stentor_engine::LogId;
 use stentor_entity_core::protocol::conversations::ChatFolder;
@@ -89,28 +89,38 @@ fn form_response(namespace: &str, fields: &[FieldDescription]) -> HandlerResult 
 pub(super) fn handle_list(view: &mut ConversationView<'_>, request: &IqRequest<'_>) -> HandlerResult {
     match (request.kind, request.payload.name()) {
         (IqType::Get, "query" | "inbox") => form_response(NS, &FIELDS),
-        (IqType::Set, "inbox") => page::read_page(
-            parse_query(view, &request.payload)?,
-            Box::new(|view, request, found| {
-                let query = request.payload.attribute("queryid").or(request.stanza.id()).unwrap_or_default();
-                for (chat, last) in &found.chats {
-                    let result = ElementBuilder::new("result", NS).attr("unread", chat.unread().to_string());
-                    let result = add_forwarded(result.attr("queryid", query), last);
-                    view.send_to_requester(request, [properties(result, NS, chat, request.now.unix).build()]);
-                }
-                let unread = || found.chats.iter().map(|(chat, _)| chat.unread());
-                let fin = add_text_children(
-                    ElementBuilder::new("fin", NS),
-                    NS,
-                    [
-                        ("count", found.chats.len().to_string()),
-                        ("unread-messages", unread().sum::<u64>().to_string()),
-                        ("active-conversations", unread().filter(|count| *count > 0).count().to_string()),
-                    ],
-                );
-                Ok(HandlerResponse::Payload(fin.child(found.result_set(view).root()).build()))
-            }),
-        ),
+        (IqType::Set, "inbox") => {
+            let chat_query = parse_query(view, &request.payload)?;
+            view.record_interest(request);
+            page::read_page(
+                chat_query,
+                Box::new(|view, request, found| {
+                    let query =
+                        request.payload.attribute("queryid").or(request.stanza.id()).unwrap_or_default();
+                    for LoadedChat { chat, entry: last, details } in &found.chats {
+                        let result =
+                            ElementBuilder::new("result", NS).attr("unread", chat.unread().to_string());
+                        let result = add_forwarded(result.attr("queryid", query), last);
+                        let result = properties(result, NS, chat, request.now.unix);
+                        view.send_to_requester(
+                            request,
+                            [add_details(result, chat.address(), details.as_ref()).build()],
+                        );
+                    }
+                    let unread = || found.chats.iter().map(|found| found.chat.unread());
+                    let fin = add_text_children(
+                        ElementBuilder::new("fin", NS),
+                        NS,
+                        [
+                            ("count", found.chats.len().to_string()),
+                            ("unread-messages", unread().sum::<u64>().to_string()),
+                            ("active-conversations", unread().filter(|count| *count > 0).count().to_string()),
+                        ],
+                    );
+                    Ok(HandlerResponse::Payload(fin.child(found.result_set(view).root()).build()))
+                }),
+            )
+        }
         (IqType::Set, "reset") => with_chat(view, request, reset),
         // The list sums up the archive, so a chat that only left the list would return.
         (IqType::Set, "empty-bin") => Err(StanzaError::new(StanzaCondition::FeatureNotImplemented)
@@ -157,7 +167,7 @@ fn with_chat(
     })
 }
 
-/// Loads the chat with this address, and continues with `then`. A chat without messages has no record.
+/// Loads the chat with this address, and continues with `then`. A chat that is not listed has no record.
 pub(super) fn load_chat(
     view: &mut ConversationView<'_>,
     with: &Jid,
@@ -220,11 +230,10 @@ fn show(view: &mut ConversationView<'_>, request: &IqRequest<'_>, chat: ChatReco
         return properties_response(chat_element("query", &chat), request, &chat);
     }
     query_then(
-        vec![view.displayed_entry_query(&chat)],
-        move |view: &mut ConversationView<'_>, request, mut rows| {
-            let row = log_rows(rows.pop()).pop();
+        view.displayed_entry_query(&chat).into_iter().collect(),
+        move |view: &mut ConversationView<'_>, request, results| {
             let mut entry =
-                row.and_then(|row| view.parse_entry(&chat, &row)).ok_or(StanzaCondition::ItemNotFound)?;
+                view.take_entry(&chat, &mut results.into_iter()).ok_or(StanzaCondition::ItemNotFound)?;
             strip_own(&mut entry.stanza, view.jid());
             properties_response(add_forwarded(chat_element("query", &chat), &entry), request, &chat)
         },

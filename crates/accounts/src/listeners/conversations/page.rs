@@ -2,21 +2,22 @@
 
 use super::ConversationView;
 use super::records::ChatRecord;
-use super::refresh::{ChangedChats, count_all, log_rows};
-use super::rooms::room_for_chat;
+use super::refresh::{ChangedChats, count_all};
 use crate::user::{
     HandlerResponse, HandlerResult, IqRequest, and_then, query_then, respond_with, with_subscriptions,
 };
-use stentor_engine::LogId;
+use stentor_engine::{LogId, QueryResult, StoreQuery};
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats, ListChatsResponse};
+use stentor_entity_core::protocol::subscriptions::RoomDetails;
+use stentor_entity_core::room_model::{config_query, parse_config};
 use stentor_entity_core::stanza::xep_0059_paging::{self, RsmRequest};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_entity_core::stanza::xep_0297_forwarding::ForwardedMessage;
 use stentor_entity_core::stanza::xep_0359_stanza_ids::strip_own;
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, MessageType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The maximum number of chats in a page, and the size in bytes of their messages at which it ends.
 const CHATS_MAX: usize = 250;
@@ -59,18 +60,60 @@ impl ChatQuery {
     }
 }
 
-/// The chats of a page, each with the entry that it shows.
+/// A chat with all that a page shows of it.
+pub(super) struct LoadedChat {
+    pub chat: ChatRecord,
+    pub entry: LogEntry,
+    /// Set for a subscribed room.
+    pub details: Option<RoomDetails>,
+}
+
+/// Where a page gets the details of a chat.
+enum DetailsSource {
+    /// The chat is no subscribed room.
+    None,
+    Subscription(RoomDetails),
+    /// The room's configuration has to be read, because the subscription is from before format level 6.
+    Config(BareJid),
+}
+
+impl DetailsSource {
+    fn of(view: &ConversationView<'_>, chat: &ChatRecord) -> Self {
+        let subscription = view.all_listeners().subscriptions().get(chat.address());
+        let Some(subscription) = subscription.filter(|subscription| !subscription.is_over) else {
+            return Self::None;
+        };
+        match &subscription.details {
+            Some(details) => Self::Subscription(details.clone()),
+            None => BareJid::parse(&subscription.room).map_or(Self::None, Self::Config),
+        }
+    }
+
+    fn query(&self) -> Option<StoreQuery> {
+        let Self::Config(room) = self else { return None };
+        Some(config_query(room.clone()))
+    }
+
+    /// The details. It takes the result of its query from `results`.
+    fn take(self, results: &mut impl Iterator<Item = QueryResult>) -> Option<RoomDetails> {
+        match self {
+            Self::None => None,
+            Self::Subscription(details) => Some(details),
+            Self::Config(_) => parse_config(results.next().as_ref()).as_ref().map(RoomDetails::from),
+        }
+    }
+}
+
+/// The chats of a page.
 pub(super) struct LoadedChatPage {
-    pub chats: Vec<(ChatRecord, LogEntry)>,
+    pub chats: Vec<LoadedChat>,
     has_more: bool,
 }
 
 impl LoadedChatPage {
     /// The `<set/>` of the response.
     pub(super) fn result_set(&self, view: &ConversationView<'_>) -> Element {
-        let edge = |found: Option<&(ChatRecord, LogEntry)>| {
-            found.map(|(chat, _)| view.ids().encode(LogId(chat.last)))
-        };
+        let edge = |found: Option<&LoadedChat>| found.map(|found| view.ids().encode(LogId(found.chat.last)));
         xep_0059_paging::set(edge(self.chats.first()).zip(edge(self.chats.last())), None)
     }
 }
@@ -111,10 +154,9 @@ fn select_chats(
                 None => {
                     let chat_query =
                         ChatQuery { max: untied_length(&selected, chat_query.max), ..chat_query };
-                    let rooms =
-                        selected.iter().take(chat_query.max).filter_map(|chat| room_for_chat(&chat.with));
-                    let rooms: Vec<Box<str>> = rooms.map(Into::into).collect();
-                    with_subscriptions(view, rooms, |view| {
+                    let addresses: Vec<Box<str>> =
+                        selected.iter().take(chat_query.max).map(|chat| chat.address().into()).collect();
+                    with_subscriptions(view, addresses, |view| {
                         load_messages(view, selected, chat_query, page_callback)
                     })
                 }
@@ -140,21 +182,30 @@ fn load_messages(
     chat_query: ChatQuery,
     page_callback: PageCallback,
 ) -> HandlerResult {
-    let queries = selected.iter().take(chat_query.max).map(|chat| view.displayed_entry_query(chat)).collect();
-    query_then(queries, move |view: &mut ConversationView<'_>, request, rows| {
+    let mut queries = Vec::new();
+    let mut sources = Vec::new();
+    for chat in selected.iter().take(chat_query.max) {
+        let source = DetailsSource::of(view, chat);
+        queries.extend(source.query());
+        queries.extend(view.displayed_entry_query(chat));
+        sources.push(source);
+    }
+    query_then(queries, move |view: &mut ConversationView<'_>, request, results| {
+        let mut results = results.into_iter();
         let count = selected.len();
         let mut page = Vec::new();
         let mut gone = ChangedChats::new();
         let mut bytes = 0;
-        for (chat, rows) in selected.into_iter().zip(rows) {
-            match log_rows(Some(rows)).pop().and_then(|row| view.parse_entry(&chat, &row)) {
+        for (chat, source) in selected.into_iter().zip(sources) {
+            let details = source.take(&mut results);
+            match view.take_entry(&chat, &mut results) {
                 None => {
                     gone.insert(chat.with, 0);
                 }
                 Some(mut entry) if bytes < BYTES_MAX => {
-                    bytes += entry.stanza.size();
+                    bytes += entry.stanza.size() + details.as_ref().map_or(0, |details| details.name.len());
                     strip_own(&mut entry.stanza, view.jid());
-                    page.push((chat, entry));
+                    page.push(LoadedChat { chat, entry, details });
                 }
                 Some(_) => {}
             }
@@ -178,8 +229,11 @@ impl ConversationView<'_> {
         self.ids().decode(cursor).or_else(|| ArchiveIdCipher::default().for_reader().decode(cursor))
     }
 
-    /// The id that the archive has for the message that a chat shows.
-    pub(super) fn archive_id(&self, (chat, entry): &(ChatRecord, LogEntry)) -> String {
+    /// The id that the archive has for the message that a chat shows. It is empty without a message.
+    pub(super) fn archive_id(&self, LoadedChat { chat, entry, .. }: &LoadedChat) -> String {
+        if !chat.has_message() {
+            return String::new();
+        }
         entry
             .alias
             .as_deref()
@@ -237,7 +291,7 @@ pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListCha
         chat_query,
         Box::new(|view, request, found| {
             let name = |id: u64| view.ids().encode(LogId(id));
-            let chat_summary = |found @ (chat, entry): &(ChatRecord, LogEntry)| ChatSummary {
+            let chat_summary = |found @ LoadedChat { chat, entry, details }: &LoadedChat| ChatSummary {
                 with: chat.address().to_owned(),
                 unread: chat.unread(),
                 read: (chat.read > 0).then(|| view.archive_ids(&chat.with).encode(LogId(chat.read))),
@@ -246,9 +300,10 @@ pub(super) fn handle_api_request(view: &mut ConversationView<'_>, list: &ListCha
                 id: view.archive_id(found),
                 time: timestamp(chat.at),
                 stanza: String::from_utf8_lossy(&entry.stanza.to_bytes()).into_owned(),
+                room: details.clone(),
             };
             let next =
-                if found.has_more { found.chats.last().map(|(chat, _)| name(chat.last)) } else { None };
+                if found.has_more { found.chats.last().map(|found| name(found.chat.last)) } else { None };
             respond_with(&ListChatsResponse { chats: found.chats.iter().map(chat_summary).collect(), next })
         }),
     )

@@ -52,7 +52,8 @@ pub(super) struct ReadMarker {
 pub(super) struct ChatRecord {
     /// The address. That of a subscribed room ends with a slash, and its entries are those of the room's log.
     pub with: Box<str>,
-    /// The last message, its time in milliseconds since 1970 UTC, and its last correction or else itself.
+    /// The last message, its time in milliseconds since 1970 UTC, and its last correction or else itself. A
+    /// subscribed room without a message has the start of the subscription, and shows entry zero. From format level 6.
     pub last: u64,
     pub at: u64,
     pub shown: u64,
@@ -80,6 +81,11 @@ impl ChatRecord {
             self.last,
             super::rooms::room_for_chat(&self.with).map_or(String::new(), |room| format!(" {room}"))
         )
+    }
+
+    /// False for a subscribed room that is listed although it has no message to show.
+    pub(super) fn has_message(&self) -> bool {
+        self.shown != 0
     }
 
     pub(super) fn unread(&self) -> u64 {

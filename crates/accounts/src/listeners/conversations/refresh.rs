@@ -79,15 +79,15 @@ fn find_expired() -> HandlerResult {
 }
 
 /// Removes the chats whose last message is older than the log's oldest entry. Rooms have their own logs. A muted
-/// chat is counted instead, so that it stays muted if it has newer messages. The next refresh goes on where this one ends,
-/// or it would read all old rooms each time.
+/// chat is counted instead, so that it stays muted if it has newer messages. So are a room's own messages, in whose place
+/// the room may be listed. The next refresh goes on where this one ends, or it would read all old rooms each time.
 fn drop_expired(after: u64, oldest: LogId) -> HandlerResult {
     query_then(
         vec![ChatRecord::query_between((after, oldest.0), false, BATCH_SIZE)],
         move |view: &mut ConversationView<'_>, _, rows| {
             let old = ChatRecord::from_rows(rows.first());
             for chat in old.iter().filter(|chat| room_for_chat(&chat.with).is_none()) {
-                if chat.muted_until(view.now.unix).is_some() {
+                if chat.muted_until(view.now.unix).is_some() || view.has_room_address(&chat.with) {
                     view.summary()?.changed.insert(chat.with.clone());
                 } else {
                     view.put_chat(Some(chat), None)?;
@@ -227,12 +227,26 @@ fn count_chat(
             Box::new(move |view, mut unread_counter| {
                 let read = old.as_ref().map_or(0, |old| old.read);
                 changed.extend(unread_counter.take_split_chats().into_iter().map(|chat| (chat, read)));
-                let mut new = unread_counter.finish(room.as_ref().map(|(room, _)| room));
+                let counted = unread_counter.finish(room.as_ref().map(|(room, _)| room));
+                let has_lost_messages =
+                    old.as_ref().is_some_and(ChatRecord::has_message) && !counted.has_message();
+                let mut new = match sibling {
+                    _ if counted.has_message() => Some(counted),
+                    Some(_) => None,
+                    None => view.without_message(counted),
+                };
                 match (room_for_chat(&name), sibling, sibling_name) {
                     // The chat of the room's log takes the place of the room's own messages.
-                    (None, Some(_), _) => {
+                    (None, Some(sibling), _) if sibling.has_message() => {
                         new = None;
                         view.record_mute(&name, None);
+                    }
+                    // They take the place of that chat while it has no message, until they are gone.
+                    (None, Some(sibling), _) if new.is_some() => {
+                        changed.entry(sibling.with).or_default();
+                    }
+                    (None, None, Some(sibling_name)) if has_lost_messages => {
+                        changed.entry(sibling_name).or_default();
                     }
                     (Some(_), Some(sibling), _) => {
                         if let Some(new) = &mut new {
@@ -240,8 +254,8 @@ fn count_chat(
                         }
                         changed.entry(sibling.with).or_default();
                     }
-                    // They return when that chat ends. Those that it has hidden are not new.
-                    (Some(_), None, Some(sibling_name)) if old.is_some() && new.is_none() => {
+                    // They return when that chat loses its messages. Those that it has hidden are not new.
+                    (Some(_), None, Some(sibling_name)) if has_lost_messages => {
                         changed.insert(sibling_name, view.summary()?.cursor);
                     }
                     // They can be muted without being listed. Only the room's chat can end that from now on.

@@ -2,20 +2,22 @@
 //! may read that.
 //!
 //! Each chat has an address of its own. Private messages in a room of this server are a chat with the occupant's
-//! address. The room's own messages to the account, such as an invitation, are listed only while its log has no chat.
+//! address. The room's own messages to the account, such as an invitation, are listed only while its log has no
+//! message to show. A subscribed room that has neither is listed without a message.
 
 use super::ConversationView;
 use super::records::ChatRecord;
+use super::refresh::log_rows;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
 use stentor_entity_core::protocol::subscriptions::{RoomLogRange, SubscriptionGap};
 use stentor_entity_core::room_model::RoomMessage;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza};
 
 /// Each [`ReadPosition`] under the name of its chat.
 const READ_POSITIONS: Collection = Collection("unsubscribed");
@@ -105,6 +107,24 @@ impl ConversationView<'_> {
         self.all_listeners().subscriptions().get(room).is_some_and(|subscription| !subscription.is_over)
     }
 
+    /// The record that lists a chat without a message. `None` unless it is that of a subscribed room within reach.
+    pub(super) fn without_message(&self, chat: ChatRecord) -> Option<ChatRecord> {
+        let (room, log) = self.room_log(&chat.with)?;
+        if self.hosts().level < FormatLevel::NEWEST || self.is_blocked(&room.to_jid()) {
+            return None;
+        }
+        let since = self.all_listeners().subscriptions().get(room.as_str())?.since;
+        // A subscription of an earlier release has no time, but the message before it has. No page has position zero.
+        let at = since.unwrap_or(log.start >> LogId::SERIAL_BITS).max(1);
+        Some(ChatRecord { last: sort_position(&room, at << LogId::SERIAL_BITS), at, ..chat })
+    }
+
+    /// True if this is the chat of a room's log or of its own messages.
+    pub(super) fn has_room_address(&self, chat: &str) -> bool {
+        let address = room_for_chat(chat).unwrap_or(chat);
+        address.split_once('@').is_some_and(|(_, domain)| self.hosts().is_room_service(domain))
+    }
+
     /// Marks the room's own messages so far as read, and removes its invitations from the list.
     pub(super) fn close_room_messages(&mut self, room: &str) {
         if self.check_available().is_err() {
@@ -124,9 +144,7 @@ impl ConversationView<'_> {
 
     /// The query for the [`ReadPosition`], if this is the chat of a room's log or of its own messages.
     pub(super) fn read_position_query(&self, chat: &str) -> Option<StoreQuery> {
-        let (_, domain) = room_for_chat(chat).unwrap_or(chat).split_once('@')?;
-        let is_room = self.hosts().is_room_service(domain);
-        is_room.then(|| StoreQuery::RecordsByKey {
+        self.has_room_address(chat).then(|| StoreQuery::RecordsByKey {
             collection: READ_POSITIONS,
             keys: [chat.into()].into_iter().collect(),
         })
@@ -158,17 +176,35 @@ impl ConversationView<'_> {
         )
     }
 
-    /// The query for the entry that a chat shows.
-    pub(super) fn displayed_entry_query(&self, chat: &ChatRecord) -> StoreQuery {
+    /// The query for the entry that a chat shows, if it has a message.
+    pub(super) fn displayed_entry_query(&self, chat: &ChatRecord) -> Option<StoreQuery> {
+        if !chat.has_message() {
+            return None;
+        }
         let entry = StoreQuery::LogAfter { after: LogId(chat.shown.saturating_sub(1)), limit: 1 };
-        match self.room_log(&chat.with) {
+        Some(match self.room_log(&chat.with) {
             Some((room, _)) => StoreQuery::ForOwner(EntityKey::Room(room), Box::new(entry)),
             None => entry,
-        }
+        })
     }
 
-    /// Parses the result of `displayed_entry_query`. `None` if the entry has left the archive.
-    pub(super) fn parse_entry(&self, chat: &ChatRecord, row: &LogRow) -> Option<LogEntry> {
+    /// Takes the result of `displayed_entry_query` from `results`. `None` if the entry has left the archive.
+    ///
+    /// A chat without a message shows an empty one, because programs were promised a message in each chat.
+    pub(super) fn take_entry(
+        &self,
+        chat: &ChatRecord,
+        results: &mut impl Iterator<Item = QueryResult>,
+    ) -> Option<LogEntry> {
+        if !chat.has_message() {
+            let (room, _) = self.room_log(&chat.with)?;
+            let empty = Stanza::message(MessageType::Groupchat).with_from(&room).with_to(self.jid());
+            return Some(LogEntry {
+                at: chat.at,
+                ..LogEntry::new(self.now, EntryDirection::Groupchat(room), empty)
+            });
+        }
+        let row = &log_rows(results.next()).pop()?;
         if row.id.0 != chat.shown {
             return None;
         }

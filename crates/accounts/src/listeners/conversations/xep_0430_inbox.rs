@@ -1,7 +1,8 @@
 //! XEP-0430 Inbox, version 0.2.0: a message for each chat, the newest first, and then the totals.
 
 use super::ConversationView;
-use super::page::{self, ChatQuery, add_forwarded};
+use super::page::{self, ChatQuery, LoadedChat, add_forwarded};
+use super::room_details::add_details;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, require_get};
 use stentor_entity_core::HostProfile;
 use stentor_entity_core::stanza::xep_0004_forms::parse_bool;
@@ -28,13 +29,15 @@ pub(super) fn handle_inbox(view: &mut ConversationView<'_>, request: &IqRequest<
     let (is_only_unread, has_messages) = flags.ok_or(StanzaCondition::BadRequest)?;
     let chat_query =
         ChatQuery::from_rsm(view, &request.payload, true, move |chat| !is_only_unread || chat.unread() > 0)?;
+    view.record_interest(request);
     page::read_page(
         chat_query,
         Box::new(move |view, request, found| {
-            for found @ (chat, last) in &found.chats {
+            for found @ LoadedChat { chat, entry: last, details } in &found.chats {
                 let id = view.archive_id(found);
                 let entry = ElementBuilder::new("entry", NS).attr("unread", chat.unread().to_string());
-                let entry = entry.attr("jid", chat.address()).attr("id", &id).build();
+                let entry = entry.attr("jid", chat.address()).attr("id", &id);
+                let entry = add_details(entry, chat.address(), details.as_ref()).build();
                 let result = ElementBuilder::new("result", ns::ARCHIVE);
                 let result = result.attr("queryid", request.stanza.id().unwrap_or_default()).attr("id", &id);
                 view.send_to_requester(

@@ -4,7 +4,7 @@ use super::PushView;
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::profile::{public_name, public_name_queries, single_line};
 use stentor_entity_core::node_model::item;
-use stentor_entity_core::room_model::{name_query, parse_name};
+use stentor_entity_core::room_model::{config_query, parse_config};
 use stentor_xmpp::{Jid, ns};
 
 impl PushView<'_> {
@@ -21,7 +21,7 @@ impl PushView<'_> {
         if self.is_room(sender) {
             let mut queries = vec![item::query(ns::BOOKMARKS, sender.bare())];
             if self.hosts().is_room_service(sender.domain()) {
-                queries.push(name_query(sender.to_bare()));
+                queries.push(config_query(sender.to_bare()));
             }
             return queries;
         }
@@ -39,7 +39,7 @@ impl PushView<'_> {
             return self.roster_name(sender).or_else(|| public_name(results));
         }
         let in_bookmark = || single_line(item::parse_item(results.first())?.payload()?.attribute("name")?);
-        let configured = parse_name(results.get(1)).and_then(|name| single_line(&name));
+        let configured = parse_config(results.get(1)).and_then(|config| single_line(&config.name));
         let room = configured.or_else(in_bookmark).or_else(|| single_line(sender.local()?))?;
         Some(match sender.resource().and_then(single_line) {
             Some(nickname) => format!("{nickname} @ {room}"),

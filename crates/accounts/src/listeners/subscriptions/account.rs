@@ -5,11 +5,12 @@ use super::overflow::{OVERFLOW_RECORD, SubscriptionOverflow};
 use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
 use std::collections::BTreeSet;
 use stentor_engine::{
-    Collection, EntityKey, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,
+    Collection, EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors,
+    StoreQuery,
 };
 use stentor_entity_core::account_model::collection::{STATE, SUBSCRIPTIONS};
 use stentor_entity_core::protocol::subscriptions::{
-    DeclineSubscription, NS, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
+    DeclineSubscription, NS, RoomDetails, RoomLogPosition, RoomLogRange, RoomLogTailAck, RoomLogTailNotice,
     RoomSubscription, RoomSubscriptionEnd, SUBSCRIPTION_PREFIX, SubscriberMessage, SubscriptionActor,
     SubscriptionGap, TransientEventMarker,
 };
@@ -185,7 +186,8 @@ impl AccountMucSubView<'_> {
         let is_end = matches!(notice, SubscriberMessage::RoomSubscriptionEnd(_));
         let is_new = matches!(notice, SubscriberMessage::RoomSubscription(_));
         if self.must_read_subscription(room.as_str()) {
-            return self.read_for_notice(&room, stanza, is_new || is_end);
+            let is_reliable = is_new || is_end || matches!(notice, SubscriberMessage::RoomDetails(_));
+            return self.read_for_notice(&room, stanza, is_reliable);
         }
         self.serve(room.as_str());
         if is_new && let Err(condition) = self.check_capacity(&room) {
@@ -306,6 +308,7 @@ impl AccountMucSubView<'_> {
             (SubscriberMessage::TransientEventMarker(TransientEventMarker {}), Some(_)) => {
                 self.forward_transient_event(name, stanza)
             }
+            (SubscriberMessage::RoomDetails(details), Some(_)) => self.store_details(&room, &details),
             (SubscriberMessage::RoomSubscriptionEnd(RoomSubscriptionEnd { last }), Some(_)) => {
                 if let Some(subscription) = self.all.get_mut(name) {
                     subscription.is_over = true;
@@ -333,6 +336,7 @@ impl AccountMucSubView<'_> {
 
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
+        new.since = (self.hosts().level >= FormatLevel::NEWEST).then_some(self.now.unix);
         match self.all.get(room.as_str()).cloned() {
             Some(old) => self.continue_subscription(old, &mut new),
             None => self.place_new(room.as_str()),
@@ -341,7 +345,18 @@ impl AccountMucSubView<'_> {
         self.record_change(room.as_str());
         self.save(room.as_str());
         self.is_due = true;
+        if !stanza.has_child("no-permanent-store", ns::HINTS) {
+            self.emit(AccountFact::SilentlySubscribed(room.as_str()));
+        }
         self.show_change(stanza);
+    }
+
+    fn store_details(&mut self, room: &BareJid, details: &RoomDetails) {
+        let Some(subscription) = self.all.get_mut(room.as_str()) else { return };
+        subscription.details = Some(details.clone());
+        self.mark_unsaved(room.as_str());
+        self.save(room.as_str());
+        self.emit(AccountFact::RoomDetailsChanged(room, details));
     }
 
     /// Carries over the undelivered messages of `old`, but not those that the room got after its end or in a pause.
@@ -349,6 +364,9 @@ impl AccountMucSubView<'_> {
         let pause = new.gaps.pop();
         let between = SubscriptionGap { after: old.log.last, last: new.log.start, is_pause: false };
         let gap = if old.is_over { Some(between) } else { pause };
+        if !old.is_over {
+            new.since = old.since;
+        }
         new.log.start = old.log.start;
         new.log.position = old.log.position;
         new.gaps = old.gaps;

@@ -9,7 +9,7 @@ use super::received::ReceivedRanges;
 use crate::user::Resource;
 use stentor_engine::{LogId, QueryResult, RoomCursors};
 use stentor_entity_core::protocol::subscriptions::RoomLogRange;
-use stentor_entity_core::room_model::RoomMessage;
+use stentor_entity_core::room_model::{RoomMessage, config_query, parse_config};
 use stentor_entity_core::stanza::mucsub::{self, MucSubNode};
 use stentor_entity_core::stanza::xep_0203_delay;
 use stentor_xmpp::{BareJid, Stanza};
@@ -118,8 +118,8 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// Returns true if a subscription is over, a client has acknowledged its messages, and each connected client was
-    /// sent them. It brings their cursors up to date.
+    /// Returns true if a subscription is over, a client has acknowledged its messages, and each client was sent them,
+    /// also one that has yet to resume its stream. It brings their cursors up to date.
     pub(super) fn check_finished(&mut self, room: &str) -> bool {
         let Some(subscription) = self.all.get(room) else { return false };
         if !subscription.is_over || subscription.has_undelivered() {
@@ -127,10 +127,7 @@ impl AccountMucSubView<'_> {
         }
         let log = subscription.log;
         for index in 0..self.clients().len() {
-            let is_connected = self.clients().get(index).is_some_and(|client| client.session.is_some());
-            if is_connected
-                && self.cursor(index, room, false).is_some_and(|cursor| cursor.at < cursor.limit(&log))
-            {
+            if self.cursor(index, room, false).is_some_and(|cursor| cursor.at < cursor.limit(&log)) {
                 return false;
             }
         }
@@ -245,11 +242,25 @@ impl AccountMucSubView<'_> {
             at = page.end.min(limit);
         }
         if has_lost {
-            self.notify_limit(&format!(
-                "Some messages in {room} were removed from its history before they could be delivered to you."
-            ));
+            self.report_loss(room);
         }
         at
+    }
+
+    /// Tells the person that messages have left the room's log undelivered, unless the room wants no texts of the server.
+    fn report_loss(&mut self, room: &BareJid) {
+        let text = format!(
+            "Some messages in {room} were removed from its history before they could be delivered to you."
+        );
+        let notice = text.clone();
+        let is_reading = self.query(vec![config_query(room.clone())], move |account, results| {
+            if parse_config(results.first()).is_none_or(|config| !config.has_silent_changes) {
+                account.notify_limit(&notice);
+            }
+        });
+        if !is_reading {
+            self.out.limit_reached(text);
+        }
     }
 
     /// A message as the subscriber gets it. `None` if it is not wanted.

@@ -7,6 +7,13 @@ use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_xmpp::Stanza;
 
 impl User {
+    /// Removes the undelivered message of this entry.
+    pub(crate) fn withdraw_entry(&mut self, id: LogId, effects: &mut Effects) {
+        self.inbox.forget(id);
+        effects.remove(id);
+        self.withdraw_unacknowledged(|_, _, entry| entry == Some(id), effects);
+    }
+
     /// Removes the undelivered messages among these rows that `predicate` selects.
     pub(crate) fn withdraw_undelivered(
         &mut self,

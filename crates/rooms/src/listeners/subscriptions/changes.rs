@@ -119,7 +119,16 @@ impl RoomMucSubView<'_> {
         let start = start.max(self.hidden_until(user)).0.min(last);
         let log = RoomLogRange { ids: self.ids().for_reader(), nodes, start, last, position: start };
         let room = self.jid().to_string();
-        Some(RoomSubscription { room, nick, is_over: false, log, gaps: Vec::new(), undecided_after: None })
+        Some(RoomSubscription {
+            room,
+            nick,
+            is_over: false,
+            log,
+            gaps: Vec::new(),
+            undecided_after: None,
+            details: self.details(),
+            since: None,
+        })
     }
 
     /// Sends this subscription to its account by reliable delivery.

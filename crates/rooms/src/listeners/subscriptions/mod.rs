@@ -3,6 +3,7 @@
 
 mod bans;
 mod changes;
+mod details;
 mod members;
 mod recheck;
 mod requests;

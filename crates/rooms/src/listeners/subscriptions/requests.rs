@@ -152,7 +152,8 @@ impl RoomMucSubView<'_> {
     /// Moderators see addresses, and subscribers do where the room shows them.
     fn list_subscribers(&self, from: &Jid) -> IqResult {
         let is_moderator = self.is_moderator(from);
-        if !is_moderator && self.members().delivery(&from.to_bare()).active().is_none() {
+        let takes_part = is_moderator || self.members().delivery(&from.to_bare()).active().is_some();
+        if !takes_part || !self.may_list_members(from) {
             return Err(StanzaCondition::Forbidden.into());
         }
         let has_addresses = is_moderator || self.config().is_non_anonymous;

@@ -32,6 +32,8 @@ const POLL_INTERVAL: u64 = 5_000;
 const POLL_TIMER: u64 = 0;
 /// The timer that tries again to subscribe members.
 pub(super) const RETRY_TIMER: u64 = 1;
+/// The timer that tries again to send the room's details.
+pub(super) const DETAILS_TIMER: u64 = 2;
 
 /// The work that a room has pending for its subscribers.
 #[derive(Default)]
@@ -60,6 +62,9 @@ pub(super) struct MucSubProgress {
     /// The last message before those scripts, until they have admitted all subscribers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked_after: Option<u64>,
+    /// True if the accounts have yet to be sent a change of the room's details. From format level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unsent_details: bool,
 }
 
 pub(super) type RoomMucSubView<'a> = RoomView<'a, RoomMucSub>;
@@ -78,6 +83,9 @@ impl RoomListener for RoomMucSub {
             RoomFact::Loaded => {
                 room.recover_unconfirmed();
                 room.resume_waiting();
+                if room.progress.has_unsent_details {
+                    room.send_details();
+                }
                 room.apply_auto_subscribe(None, true);
                 if room.lifecycle().exists()
                     && room.members().has_subscribers()
@@ -116,7 +124,9 @@ impl RoomListener for RoomMucSub {
             RoomFact::Kicked(user) => room.opt_out(user.clone(), ChangeNotice::Text),
             RoomFact::Banned(user) => room.on_banned(user),
             RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
+            RoomFact::TakenOver => room.unsubscribe_all(ChangeNotice::Transient),
             _ if !room.members().has_subscribers() => {}
+            RoomFact::DetailsChanged => room.send_details(),
             RoomFact::Renamed { user, before, nick } => room.rename_subscriber(user, before, nick),
             RoomFact::Rejected { id, message, error } => room.on_rejected(id, message, error),
             RoomFact::Logged { by, said } => {
@@ -180,12 +190,18 @@ impl RoomListener for RoomMucSub {
     }
 
     fn must_resume(room: &RoomMucSubView<'_>) -> bool {
-        room.out.is_timer_set(POLL_TIMER) || room.out.is_timer_set(RETRY_TIMER)
+        [POLL_TIMER, RETRY_TIMER, DETAILS_TIMER].into_iter().any(|timer| room.out.is_timer_set(timer))
     }
 
     fn on_timer(room: &mut RoomMucSubView<'_>, timer: u64) {
         if timer == RETRY_TIMER {
             room.on_retry_timer();
+            return;
+        }
+        if timer == DETAILS_TIMER {
+            if room.progress.has_unsent_details {
+                room.send_details();
+            }
             return;
         }
         let last = room.last_message();
@@ -295,8 +311,24 @@ impl RoomMucSubView<'_> {
         if is_wanted && let Some(payload) = payload() {
             let event =
                 mucsub::event(self.jid(), node, None, &payload).with(&TransientEventMarker {}.to_element());
-            self.send_all(event, |user, subscriber| node.is_in(subscriber.nodes) && predicate(user));
+            let excluded = self.excluded_from(node);
+            self.send_all(event, |user, subscriber| {
+                node.is_in(subscriber.nodes) && !excluded.contains(user) && predicate(user)
+            });
         }
+    }
+
+    /// The subscribers of a node who do not get its events, because these name members.
+    fn excluded_from(&self, node: MucSubNode) -> BTreeSet<BareJid> {
+        let mut excluded = BTreeSet::new();
+        if matches!(node, MucSubNode::Affiliations | MucSubNode::Subscribers) {
+            for (user, subscriber, _) in self.members().subscribers() {
+                if node.is_in(subscriber.nodes) && !self.may_list_members(&user.to_jid()) {
+                    excluded.insert(user.clone());
+                }
+            }
+        }
+        excluded
     }
 
     fn publish_presence(&mut self, nick: &str) {

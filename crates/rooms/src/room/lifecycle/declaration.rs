@@ -1,6 +1,7 @@
 //! A backend declares the settings and the people of a room. Everything is checked before anything changes, and a
 //! declaration that already holds changes nothing.
 
+use super::RoomCreator;
 use super::wanted_members::{WantedMember, WantedMembers, not_acceptable};
 use crate::room::{Room, RoomFact};
 use stentor_engine::{CommandReply, Effects, Now};
@@ -45,14 +46,26 @@ impl Room {
         effects: &mut Effects,
     ) -> Result<RoomDeclared, StanzaError> {
         let is_created = !self.lifecycle.exists();
-        let base =
-            if is_created { self.initial_config(private_chat(), effects) } else { self.config.clone() };
+        let was_user_created = self.is_user_created;
+        let is_takeover = self.check_takeover(declaration.if_user_created)?;
+        let base = if is_created || is_takeover {
+            self.initial_config(private_chat(), effects)
+        } else {
+            self.config.clone()
+        };
         let config = apply_changes(base, &declaration.settings, &[]).map_err(not_acceptable)?;
-        let wanted = self.wanted_members(declaration, &config)?;
+        let wanted = if is_takeover {
+            self.wanted_after_takeover(declaration, &config)?
+        } else {
+            self.wanted_members(declaration, &config)?
+        };
 
-        let had_occupants = !self.occupants.is_empty();
+        let is_open = !config.is_members_only;
+        let had_occupants = !self.occupants.is_empty() && !is_takeover;
         if is_created {
-            self.create(now, None, effects);
+            self.create(now, RoomCreator::Operator { owner: None }, effects);
+        } else if is_takeover {
+            self.take_over(now, effects);
         }
         self.use_notice(declaration.notice.clone());
         // The settings apply to the people who join. But a room that becomes members-only must not remove them first.
@@ -75,7 +88,7 @@ impl Room {
         if had_occupants {
             self.shut_down_if_abandoned(now, effects);
         }
-        Ok(RoomDeclared { is_created })
+        Ok(RoomDeclared { is_created, was_user_created, is_open })
     }
 
     /// Sets the affiliations that differ from the wanted ones.

@@ -10,8 +10,8 @@ use crate::room::{MemberTable, Room, RoomFact, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{
-    CommandReply, Effects, EntityCommand, LOG, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite,
-    StoredRecord,
+    CommandReply, Effects, EntityCommand, FormatLevel, LOG, LogId, LogRow, Now, QueryResult, StoreQuery,
+    StoreWrite, StoredRecord,
 };
 use stentor_entity_core::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
@@ -30,6 +30,15 @@ use stentor_xmpp::{BareJid, Jid};
 
 /// Milliseconds that the creator has to configure a new room. After that, the default configuration applies (10.1.1).
 const LOCK_TIMEOUT: u64 = 120_000;
+
+/// Who creates a room.
+#[derive(Clone, Copy)]
+pub(crate) enum RoomCreator<'a> {
+    /// A person who joins or subscribes, and becomes its owner.
+    User(&'a BareJid),
+    /// An operator, a backend or a group.
+    Operator { owner: Option<&'a BareJid> },
+}
 
 /// The store queries that run before the first event.
 pub(crate) fn queries() -> Vec<StoreQuery> {
@@ -117,6 +126,7 @@ impl Room {
             self.lifecycle = if room_record.is_locked { RoomLifecycle::Locked } else { RoomLifecycle::Open };
             self.occupant_id_key = OccupantIdKey::from_stored(&room_record.secret);
             self.created_at = room_record.at;
+            self.is_user_created = room_record.is_user_created;
             self.delivery.begin_at(room_record.at);
             if room_record.is_locked {
                 RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
@@ -151,9 +161,14 @@ impl Room {
         }
     }
 
-    /// Creates the room with this owner. Nobody else may enter before it is configured (10.1).
-    pub(crate) fn create(&mut self, now: Now, owner: Option<&BareJid>, effects: &mut Effects) {
+    /// Creates the room. Nobody but its owner may enter before it is configured (10.1).
+    pub(crate) fn create(&mut self, now: Now, creator: RoomCreator<'_>, effects: &mut Effects) {
         self.discard_import(now, effects);
+        let (owner, is_user_created) = match creator {
+            RoomCreator::User(user) => (Some(user), self.hosts.level >= FormatLevel::NEWEST),
+            RoomCreator::Operator { owner } => (owner, false),
+        };
+        self.is_user_created = is_user_created;
         self.config = self.initial_config(RoomConfig::default(), effects);
         self.subject = None;
         self.history = RoomHistory::default();
@@ -176,13 +191,14 @@ impl Room {
         RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
     }
 
-    fn put_room_record(&self, effects: &mut Effects) {
+    pub(super) fn put_room_record(&self, effects: &mut Effects) {
         let is_locked = matches!(self.lifecycle, RoomLifecycle::Locked);
         let room_record = RoomRecord {
             v: 1,
             at: self.created_at,
             secret: self.occupant_id_key.as_str().to_owned(),
             is_locked,
+            is_user_created: self.is_user_created,
         };
         put(ROOM_RECORD, &room_record, effects);
     }
@@ -252,6 +268,7 @@ impl Room {
         effects.write(StoreWrite::Erase);
         self.receipts = None;
         self.imported = None;
+        self.is_user_created = false;
         self.members.forget_affiliations();
         self.history = RoomHistory::default();
         self.config = RoomConfig::default();
@@ -291,7 +308,7 @@ impl Room {
                 }
                 Some(DirectRequest::CreateRoom(_)) if self.lifecycle.exists() => CommandReply::Exists,
                 Some(DirectRequest::CreateRoom(CreateRoom { owner })) => {
-                    self.create(now, Some(&owner), effects);
+                    self.create(now, RoomCreator::Operator { owner: Some(&owner) }, effects);
                     self.unlock(now, effects);
                     CommandReply::Done
                 }

@@ -7,10 +7,11 @@ mod load;
 mod ownership;
 mod records;
 mod stage;
+mod takeover;
 mod transfer;
 mod wanted_members;
 
 pub use export::EXPORTED;
-pub(crate) use load::queries;
+pub(crate) use load::{RoomCreator, queries};
 pub(crate) use records::RoomSubject;
 pub(crate) use stage::RoomLifecycle;

@@ -6,6 +6,7 @@ use crate::room::requests::RoomRequest;
 use crate::room::rights::RoomActor;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, Now};
+use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_entity_core::room_model::{RoomAffiliation, RoomConfig, RoomConfigField, default_config};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, SubmittedForm};
@@ -147,6 +148,9 @@ impl Room {
         }
         if self.config.is_non_anonymous && !before.is_non_anonymous {
             self.mark_non_anonymous(effects);
+        }
+        if RoomDetails::from(&before) != RoomDetails::from(&self.config) {
+            self.emit_fact(now, RoomFact::DetailsChanged, effects);
         }
         // The creator of a locked room is told too: Dino reads a room's features again only after these codes.
         let codes = self.config.status_codes_since(before);

@@ -11,6 +11,9 @@ pub(super) struct RoomRecord {
     pub at: u64,
     pub secret: String,
     pub is_locked: bool,
+    /// From format level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_user_created: bool,
 }
 
 /// The last log id at the time when the room last became non-anonymous.

@@ -5,6 +5,7 @@ use super::presence::PresenceDetails;
 use super::table::{OccupantClient, OccupantSession};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
+use crate::room::lifecycle::RoomCreator;
 use crate::room::lifecycle::RoomLifecycle;
 use crate::room::{AccessKind, AccessRequest, Room, RoomFact};
 use stentor_engine::{Effects, EntityKey, Now};
@@ -279,7 +280,7 @@ impl Room {
         let user = from.to_bare();
         let is_new = !self.lifecycle.exists();
         if is_new {
-            self.create(now, Some(&user), effects);
+            self.create(now, RoomCreator::User(&user), effects);
         }
         self.accept_invitation(now, &user, effects);
         let role = self.role_of(from, address);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use stentor_engine::{Effects, EntityEvent, EntityKey, InjectedBugs, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::ClaimsRequest;
-use stentor_entity_core::room_model::{JoinTerms, RoomAffiliation};
+use stentor_entity_core::room_model::{JoinTerms, OccupantRole, RoomAffiliation};
 use stentor_entity_core::scripts::ScriptHook;
 use stentor_entity_core::stanza::response::StanzaResult;
 use stentor_entity_core::{HostRules, Hosts};
@@ -182,6 +182,19 @@ impl Room {
             && !self.hosts.injected_bugs.is_enabled(InjectedBugs::READ_WITHOUT_PASSWORD);
         self.is_operator(reader)
             || self.check_access(&reader.to_bare()).is_ok() && (!needs_password || self.has_entered(reader))
+    }
+
+    /// True if `getmemberlist` lets this address learn who the members and subscribers are, by a list or by the
+    /// announcement of a change. An absent member has the role with which they would enter.
+    pub(crate) fn may_list_members(&self, who: &Jid) -> bool {
+        let privileges = self.privileges_of(who);
+        let role = match privileges.role {
+            OccupantRole::None if privileges.affiliation == RoomAffiliation::Member => {
+                self.initial_role(&who.to_bare())
+            }
+            role => role,
+        };
+        privileges.affiliation >= RoomAffiliation::Admin || self.config.list_readers.contains(&role)
     }
 
     /// True for a participant, and for a client that still gets the list of occupants. Some apps query the archive

@@ -116,8 +116,8 @@ impl Room {
     }
 
     /// Checks that the sender may read a list. Admins may read the lists that they can change. If the room shows
-    /// addresses, its members may also read the lists of people who belong to it (9.5), because clients encrypt for
-    /// all of them.
+    /// addresses, others may also read the lists of people who belong to it (9.5), because clients encrypt for all of
+    /// them.
     fn check_can_list_affiliation(
         &self,
         request: RoomRequest<'_>,
@@ -125,9 +125,9 @@ impl Room {
     ) -> Result<(), StanzaCondition> {
         let actor = self.privileges_of(request.from);
         let changes = check_affiliation_change(actor.affiliation, list, list).is_ok();
-        let is_member =
-            actor.affiliation >= RoomAffiliation::Member || self.config.list_readers.contains(&actor.role);
-        let is_open = self.config.is_non_anonymous && list >= RoomAffiliation::Member && is_member;
+        let is_open = self.config.is_non_anonymous
+            && list >= RoomAffiliation::Member
+            && self.may_list_members(request.from);
         if changes || is_open && request.is_admitted { Ok(()) } else { Err(StanzaCondition::Forbidden) }
     }
 

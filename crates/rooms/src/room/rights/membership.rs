@@ -1,9 +1,9 @@
 //! An account of this server knows the rooms that store something about it, so that they forget it after its removal.
 
-use super::RoomActor;
+use super::{NoticeStyle, RoomActor};
 use crate::room::{Room, RoomFact};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::RoomMembershipNotice;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
@@ -38,8 +38,22 @@ impl Room {
         }
         let joined_after =
             if to.affiliation >= RoomAffiliation::Member { self.hidden_until(user).0 } else { 0 };
+        let is_new_member = to.affiliation >= RoomAffiliation::Member
+            && self.members.affiliation(user).is_none_or(|old| old.affiliation < RoomAffiliation::Member);
         self.members.set_affiliation(user, AffiliationRecord { joined_after, ..to }, effects);
-        self.notify_membership(now, user, had_data, effects);
+        if is_new_member
+            && self.notice_style() == NoticeStyle::Silent
+            && self.hosts.level >= FormatLevel::NEWEST
+        {
+            self.post_membership(
+                now,
+                user,
+                &RoomMembershipNotice { is: true, is_silent_addition: true },
+                effects,
+            );
+        } else {
+            self.notify_membership(now, user, had_data, effects);
+        }
         self.emit_fact(now, RoomFact::Affiliated { user, before, actor }, effects);
     }
 
@@ -75,16 +89,25 @@ impl Room {
         effects: &mut Effects,
     ) {
         let has_data = self.has_data_about(user);
-        let account = self.hosts.entity_of(&user.to_jid());
-        if had_data != has_data
-            && let Some(account @ EntityKey::User(_)) = account
-        {
-            self.delivery.post(
+        if had_data != has_data {
+            self.post_membership(
                 now,
-                account,
-                RoomMembershipNotice { is: has_data }.to_message(&self.jid, user),
+                user,
+                &RoomMembershipNotice { is: has_data, is_silent_addition: false },
                 effects,
             );
+        }
+    }
+
+    fn post_membership(
+        &mut self,
+        now: Now,
+        user: &BareJid,
+        notice: &RoomMembershipNotice,
+        effects: &mut Effects,
+    ) {
+        if let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&user.to_jid()) {
+            self.delivery.post(now, account, notice.to_message(&self.jid, user), effects);
         }
     }
 

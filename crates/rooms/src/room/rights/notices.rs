@@ -164,7 +164,8 @@ impl Room {
         notice.with(&ElementBuilder::new("no-permanent-store", ns::HINTS).build())
     }
 
-    /// Announces the affiliation of somebody who is not in the room, to occupants who see addresses (10.3).
+    /// Announces the affiliation of somebody who is not in the room, to occupants who see addresses (10.3), and
+    /// may list the members.
     pub(crate) fn notify_occupants(
         &self,
         user: &BareJid,
@@ -174,7 +175,9 @@ impl Room {
         let notice = self.room_message(&absent_item(user, affiliation).build());
         for occupant in self.occupants.iter().filter(|occupant| self.sees_addresses(occupant.role)) {
             for client in occupant.clients.iter() {
-                self.send_to(&notice, &client.jid, effects);
+                if self.may_list_members(&client.jid.to_jid()) {
+                    self.send_to(&notice, &client.jid, effects);
+                }
             }
         }
     }

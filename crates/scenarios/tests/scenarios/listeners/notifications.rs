@@ -183,7 +183,7 @@ fn invitation_room_and_private_messages_never_share_an_address() {
     invites_juliet(&mut scenario);
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 You are invited to the room {ROOM}.")]);
     subscribes(&mut scenario);
-    assert_eq!(chats(&mut scenario), [""; 0]);
+    assert_eq!(chats(&mut scenario), [format!("{ROOM} 0 ")]);
     writes(&mut scenario, ROMEO, ROOM, "welcome", "");
     writes(&mut scenario, ROMEO, &format!("{ROOM}/juliet"), "psst", "");
     assert_eq!(chats(&mut scenario), [format!("{ROOM} 1 welcome"), format!("{ROOM}/romeo 1 psst")]);

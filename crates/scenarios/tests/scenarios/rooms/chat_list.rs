@@ -40,7 +40,9 @@ fn chat_returns_with_its_unread_count_after_an_unblock() {
         for unblocked in [&*item, ""] {
             let mut scenario = half_read();
             changes_blocklist(&mut scenario, "block", &item);
-            assert_eq!(chats(&mut scenario), [""; 0], "{address}");
+            // With only its author blocked, the room stays without a message.
+            let listed = address.contains('/').then(|| format!("{R}  0"));
+            assert_eq!(chats(&mut scenario), listed.as_slice(), "{address}");
             changes_blocklist(&mut scenario, "unblock", unblocked);
             scenario.reloads(BOB);
             assert_eq!(chats(&mut scenario), [format!("{R} 2 1")], "{address}");

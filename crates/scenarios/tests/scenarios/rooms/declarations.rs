@@ -21,7 +21,7 @@ use stentor_xmpp::{Stanza, StanzaCondition};
 pub(super) const ALICE: &str = "alice@a.example";
 pub(super) const CAROL: &str = "carol@a.example";
 
-fn person(jid: &str, affiliation: RoomAffiliation) -> DeclaredPerson {
+pub(super) fn person(jid: &str, affiliation: RoomAffiliation) -> DeclaredPerson {
     DeclaredPerson { jid: jid.to_owned(), affiliation, nick: None, default_nick: None, has_no_account: false }
 }
 
@@ -76,7 +76,7 @@ fn adds_carol(scenario: &mut Scenario) {
     declares(scenario, R, &declaration(&[CAROL], &[]));
 }
 
-fn archive_of_room(scenario: &mut Scenario, client: &str) -> Vec<String> {
+pub(super) fn archive_of_room(scenario: &mut Scenario, client: &str) -> Vec<String> {
     scenario.clear();
     scenario.sends(client, &format!("<iq type='set' id='m' to='{R}'><query xmlns='urn:xmpp:mam:2'/></iq>"));
     let results = scenario.take(client).into_iter().filter(|stanza| stanza.contains("<result"));

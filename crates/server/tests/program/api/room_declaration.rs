@@ -132,6 +132,58 @@ fn banned_account_is_not_reported_as_subscribed() {
 }
 
 #[test]
+fn no_operation_reports_a_disabled_account_as_subscribed() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("room.set", json!({ "room": ROOM, "members": [JULIET] }));
+    api.call("user.disable", json!({ "jid": JULIET }));
+    let warnings = json!([format!("{JULIET} is not subscribed: the account is banned or disabled")]);
+    let affiliated =
+        api.call("room.affiliate", json!({ "room": ROOM, "person": JULIET, "affiliation": "admin" }));
+    assert_eq!(affiliated["warnings"], warnings);
+    assert_eq!(refusal(&api, &api.token, "room.subscribe", &json!({ "room": ROOM, "jid": JULIET })).0, 422);
+    api.stop();
+}
+
+#[test]
+fn erased_person_is_left_out() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let set = || api.call("room.set", json!({ "room": ROOM, "members": [JULIET] }));
+    assert_eq!(set()["warnings"], json!([]));
+    api.call("user.remove", json!({ "jid": JULIET }));
+    let declared = set();
+    assert_eq!(
+        declared["warnings"],
+        json!([format!("{JULIET} is left out, because the account was erased")])
+    );
+    assert_eq!(declared["members"][0]["reason"], "no_account");
+    api.server.ensure_account(JULIET);
+    assert_eq!(set()["members"][0]["subscribed"], true);
+    api.stop();
+}
+
+#[test]
+fn users_room_causes_warnings_until_it_is_taken_over() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let mut juliet = api.online(JULIET);
+    let subscribe = "<subscribe xmlns='urn:xmpp:mucsub:0' nick='Juliet'/>";
+    send_iq(&mut juliet, ROOM, "set", subscribe);
+    let set = |action: Value| {
+        let declared = api.call("room.set", json!({ "room": ROOM, "if_user_created": action }));
+        (declared["user_created"] == true, declared["warnings"].as_array().unwrap().len())
+    };
+    assert_eq!(set(Value::Null), (true, 2));
+    let refuse = json!({ "room": ROOM, "if_user_created": "refuse" });
+    let (status, text) = refusal(&api, &api.token, "room.set", &refuse);
+    assert!(status == 422 && text.contains("user has created"), "{status} {text}");
+    assert_eq!(set("take_over".into()), (true, 0));
+    assert_eq!(set("refuse".into()), (false, 0));
+    api.stop();
+}
+
+#[test]
 fn ad_hoc_command_takes_a_person_in_each_line() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);

@@ -155,7 +155,7 @@ fn chat_of_another_room_returns_after_the_restriction() {
         exchange(scenario, ANNA, "<iq type='get' id='l'><inbox xmlns='urn:xmpp:inbox:1'/></iq>")
             .contains(room)
     };
-    assert!(!is_listed(&mut scenario));
+    assert!(is_listed(&mut scenario));
     sets(&mut scenario, "pupils", false, &[ANNA]);
     restricts(&mut scenario, "pupils", true);
     scenario

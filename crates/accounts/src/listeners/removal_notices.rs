@@ -1,0 +1,107 @@
+//! Withdraws a room's notice that a membership or a subscription has ended, if that begins again silently before a client
+//! has the notice. Otherwise the person would learn only of the end.
+//!
+//! The account remembers such notices, because finding them would read all of its offline messages for each new room.
+
+use crate::user::{AccountFact, AccountListener, AccountView};
+use serde::{Deserialize, Serialize};
+use stentor_engine::{FormatLevel, LogId};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::state::{ListenerRecoverFn, stored};
+use stentor_xmpp::{Jid, Stanza, ns};
+
+/// The record of [`RemovalNotices`] in the collection `state`. From format level 6.
+const RECORD: &str = "removals";
+/// Notices that are remembered. An older one is delivered in any case.
+const NOTICES_MAX: usize = 200;
+
+/// The notices that may still wait for a client, the oldest first.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct RemovalNotices {
+    notices: Vec<RemovalNotice>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RemovalNotice {
+    room: Box<str>,
+    kind: RemovalKind,
+    /// Its entry in the account's log.
+    id: u64,
+}
+
+/// What has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum RemovalKind {
+    Membership,
+    Subscription,
+}
+
+impl RemovalKind {
+    /// What has ended, if this message of a room reports an end.
+    fn of(notice: &Stanza) -> Option<Self> {
+        if let Some(x) = notice.child("x", ns::MUC_USER) {
+            let affiliation = x.child("item", ns::MUC_USER)?.attribute("affiliation")?;
+            return matches!(affiliation, "none" | "outcast").then_some(Self::Membership);
+        }
+        let event = notice.child("event", ns::PUBSUB_EVENT)?;
+        let item = event.child("items", ns::PUBSUB_EVENT)?.child("item", ns::PUBSUB_EVENT)?;
+        item.child("unsubscribe", ns::MUCSUB).map(|_| Self::Subscription)
+    }
+}
+
+type RemovalNoticesView<'a> = AccountView<'a, RemovalNotices>;
+
+impl AccountListener for RemovalNotices {
+    const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
+        &[(RECORD, |state, record| *state = stored::decode(record).unwrap_or_default())];
+
+    #[inline]
+    fn on_fact(account: &mut RemovalNoticesView<'_>, fact: AccountFact<'_>) {
+        match fact {
+            AccountFact::Stored(id, entry) if !entry.is_archived => account.remember(id, &entry.stanza),
+            AccountFact::SilentlyAdded(room) => account.withdraw(room, RemovalKind::Membership),
+            AccountFact::SilentlySubscribed(room) => account.withdraw(room, RemovalKind::Subscription),
+            _ => {}
+        }
+    }
+}
+
+impl RemovalNoticesView<'_> {
+    /// Remembers a stored message, if it is such a notice.
+    fn remember(&mut self, id: LogId, message: &Stanza) {
+        let is_room = |from: &&Jid| from.is_bare() && self.hosts().is_room_service(from.domain());
+        let Some(room) = message.from().filter(is_room) else { return };
+        let Some(kind) = RemovalKind::of(message) else { return };
+        if self.hosts().level < FormatLevel::NEWEST {
+            return;
+        }
+        let mut notices = std::mem::take(&mut self.notices);
+        notices.retain(|notice| self.is_waiting(LogId(notice.id)));
+        notices.drain(..(notices.len() + 1).saturating_sub(NOTICES_MAX));
+        notices.push(RemovalNotice { room: room.as_str().into(), kind, id: id.0 });
+        self.notices = notices;
+        self.store();
+    }
+
+    fn withdraw(&mut self, room: &str, kind: RemovalKind) {
+        let is_outdated = |notice: &RemovalNotice| *notice.room == *room && notice.kind == kind;
+        if !self.existing_state().is_some_and(|state| state.notices.iter().any(is_outdated)) {
+            return;
+        }
+        let outdated: Vec<_> = self.notices.extract_if(.., |notice| is_outdated(notice)).collect();
+        for notice in outdated {
+            self.withdraw_entry(LogId(notice.id));
+        }
+        self.store();
+    }
+
+    fn store(&mut self) {
+        if self.notices.is_empty() {
+            self.out.delete(STATE, RECORD);
+        } else {
+            let record = stored::encode(&**self);
+            self.out.put(STATE, RECORD, record);
+        }
+    }
+}
