@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
 use stentor_entity_core::protocol::conversations::{ChatStatus, ChatSummary, ListChats, MuteChat, ReadChat};
+use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_entity_core::{ArchivedMessage, mentioning_message};
 use stentor_xmpp::{MessageType, Stanza};
 
@@ -49,18 +50,45 @@ pub struct ChatEntry {
     pub folder: String,
     /// When the chat's mute expires (XEP-0082).
     pub muted_until: Option<String>,
-    /// The archive id of the last message.
+    /// The archive id of the last message. It is empty for a subscribed room that has no message to show.
     pub last_id: String,
-    /// The last message, or its correction.
+    /// The last message, or its correction. With an empty `last_id`, it has no content, and the time of the subscription.
     pub last: ArchiveEntry,
+    /// The room, if the account subscribes to it. Otherwise `null`.
+    pub room: Option<ChatRoom>,
+}
+
+/// A subscribed room in the list of chats.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChatRoom {
+    /// The room's name. `null` if it has none.
+    pub name: Option<String>,
+    /// True if nobody can write in the room (`readonly`).
+    pub closed: bool,
+}
+
+impl From<RoomDetails> for ChatRoom {
+    fn from(RoomDetails { name, is_closed }: RoomDetails) -> Self {
+        Self { name: (!name.is_empty()).then_some(name), closed: is_closed }
+    }
 }
 
 impl From<ChatSummary> for ChatEntry {
-    fn from(ChatSummary { with, unread, read, folder, muted_until, id, time, stanza }: ChatSummary) -> Self {
+    fn from(summary: ChatSummary) -> Self {
+        let ChatSummary { with, unread, read, folder, muted_until, id, time, stanza, room } = summary;
         let message = Stanza::parse(&stanza).unwrap_or_else(|_| Stanza::message(MessageType::Normal));
         let archived = ArchivedMessage { time, stanza: message, author: None };
-        let last = ArchiveEntry { stanza, ..ArchiveEntry::new(id.clone(), archived) };
-        Self { with, unread, read_id: read, folder: folder.name().to_owned(), muted_until, last_id: id, last }
+        let archive_id = (!id.is_empty()).then(|| id.clone());
+        Self {
+            with,
+            unread,
+            read_id: read,
+            folder: folder.name().to_owned(),
+            muted_until,
+            last: ArchiveEntry { stanza, archive_id, ..ArchiveEntry::new(id.clone(), archived) },
+            last_id: id,
+            room: room.map(Into::into),
+        }
     }
 }
 
