@@ -3,8 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, EntityKey};
-use stentor_xmpp::BareJid;
+use stentor_engine::EntityCommand;
 
 use super::tokens::limit;
 use crate::cli::{CliError, CliSession, table};
