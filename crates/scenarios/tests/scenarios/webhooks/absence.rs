@@ -16,7 +16,10 @@ fn message_for_offline_user_has_one_event() {
     let events = scenario.receives(HOOK);
     let id = each(&events, "/id")[0];
     let archive_id = each(&events, "/data/archive_id")[0];
-    let data = json!({ "account": ROMEOS, "from": JULIET, "to": ROMEOS, "message_id": "1", "archive_id": archive_id });
+    let data = json!({
+        "account": ROMEOS, "from": JULIET, "to": ROMEOS, "message_id": "1", "archive_id": archive_id,
+        "kind": "message", "origin_id": null, "target_message_id": null, "target_archive_id": null,
+    });
     let time = "2023-11-14T22:13:20.000Z";
     let expected = json!({ "id": id, "type": "message.offline", "timestamp": time, "domain": "b.example", "data": data });
     assert_eq!(events, [expected]);
