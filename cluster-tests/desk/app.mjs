@@ -3,9 +3,13 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import * as library from "@xmpp/client";
+import { WebSocket } from "ws";
 import { Account } from "../../examples/messenger/public/account.js";
 import { until } from "../push/trial.mjs";
 import { desk } from "./desk.mjs";
+
+// Node's own class would reuse the connection of a file's download, on which the server opens no WebSocket.
+globalThis.WebSocket = WebSocket;
 
 const WEBSOCKET = "wss://localhost:5443/ws";
 

@@ -1,6 +1,6 @@
 // @ts-check
 // All XMPP of a chat app, on the library xmpp.js. Copy this file into your app, and change it as you need. It runs in a
-// browser and in Node.js. docs/app-stanzas.md shows each stanza that it reads.
+// browser, and in Node.js with the `WebSocket` of the package `ws`. docs/app-stanzas.md shows each stanza that it reads.
 
 /** @typedef {Pick<typeof import("@xmpp/client"), "client" | "jid" | "xml">} Library */
 /** @typedef {ReturnType<Library["xml"]>} Element */
@@ -150,9 +150,11 @@ export class Account {
     ]);
     const contacts = new Map(roster?.getChildren("item").map(({ attrs }) => [attrs.jid, attrs.name]));
     const nameOf = (/** @type {string} */ address) => contacts.get(address) ?? address.split("@")[0];
-    const chats = results.map((stanza) => {
+    const chats = results.flatMap((stanza) => {
       const entry = stanza.getChild("entry");
       const room = entry?.getChild("room", "urn:stentor:inbox:0");
+      // An old mention or an invitation can list a group to which the user does not subscribe.
+      if (!room && this.isGroup(entry?.attrs.jid)) return [];
       const last = forwardedIn(stanza)?.getChild("message");
       return {
         address: entry?.attrs.jid,
