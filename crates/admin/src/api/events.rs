@@ -29,6 +29,10 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
     ("Test", &["webhook.test"], "webhook"),
 ];
 
+/// The further fields of each event that has a `message_id`. They are not required, because a waiting event may be from an
+/// earlier release.
+const RELATION_FIELDS: [&str; 4] = ["kind", "target_message_id?", "target_archive_id?", "origin_id?"];
+
 fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
@@ -36,7 +40,8 @@ fn reference(name: &str) -> Value {
 fn data(fields: &str) -> Value {
     let mut properties = Map::new();
     let mut required = Vec::new();
-    for field in fields.split(' ') {
+    let relation: &[&str] = if fields.contains("message_id") { &RELATION_FIELDS } else { &[] };
+    for field in fields.split(' ').chain(relation.iter().copied()) {
         let name = field.trim_matches(['+', '?']);
         let schema = match name {
             "absent" => json!({ "type": "array", "items": { "type": "string" } }),
@@ -47,7 +52,7 @@ fn data(fields: &str) -> Value {
         properties.insert(name.to_owned(), schema);
         if field.starts_with('+') {
             properties.insert("is_text_too_long".to_owned(), json!({ "type": "boolean" }));
-        } else {
+        } else if !relation.contains(&field) {
             required.push(name);
         }
     }
