@@ -19,6 +19,12 @@ fn moderator_id(retracted: &Element) -> Option<&str> {
     retracted.child("moderated", ns::MODERATE)?.child("occupant-id", ns::OCCUPANT_ID)?.attribute("id")
 }
 
+/// The nickname of the moderator whom the `retracted` element of a tombstone names.
+fn moderator_nick(retracted: &Element) -> Option<String> {
+    let address = Jid::parse(retracted.child("moderated", ns::MODERATE)?.attribute("by")?).ok()?;
+    address.resource().map(str::to_owned)
+}
+
 impl Room {
     /// Erases the person from a batch of the log. The last batch also erases the room's other records of the person.
     pub(super) fn erase_person(
@@ -42,6 +48,9 @@ impl Room {
             if self.is_author(user, &entry) {
                 self.anonymize_message(now, row.id, entry, &anonymous, effects);
             } else if is_moderator {
+                if let Some(nick) = retracted.as_ref().and_then(moderator_nick) {
+                    self.erase_departure(&nick, effects);
+                }
                 self.replace_with_tombstone(now, row.id, entry, &anonymous, effects);
             }
         }
