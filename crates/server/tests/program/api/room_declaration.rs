@@ -197,7 +197,18 @@ fn ad_hoc_command_takes_a_person_in_each_line() {
     let fields: Vec<&str> = form.split(" var='").skip(1).filter_map(|rest| rest.split('\'').next()).collect();
     assert_eq!(
         fields[2..],
-        ["room", "settings", "owners", "admins", "members", "remove", "remove_others", "keep_bans", "notice"]
+        [
+            "room",
+            "settings",
+            "owners",
+            "admins",
+            "members",
+            "remove",
+            "remove_others",
+            "keep_bans",
+            "if_user_created",
+            "notice"
+        ]
     );
     let result = run(&format!(
         "<x xmlns='jabber:x:data' type='submit'><field var='room'><value>lounge</value></field>\
