@@ -1,18 +1,20 @@
 //! `stentor user disable-many`, `enable-many` and `delete-many`, and the parts that all operations on a list of accounts share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::protocol::accounts::EnableUnlessSuspended;
+use stentor_jobs::health::summarize_names;
+use stentor_xmpp::BareJid;
 
 use super::{owned_rooms, users};
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::AccountJid;
-use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX};
+use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX, WALK_PAGE_SIZE};
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, ControlErrorKind, Operation,
     OperationEffect, OperationMetadata, OperationResult, OperationTarget,
@@ -222,8 +224,10 @@ impl Operation for EnableMany {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
+        let accounts: Vec<&BareJid> = batch.accounts.iter().map(|account| &account.0).collect();
+        let warnings = reason_warnings(context, &accounts).await?;
         batch.step(|account| enable_unless_suspended(context, account)).await?;
-        batch.finish(Vec::new())
+        batch.finish(warnings)
     }
 
     fn format_output(&self, report: &AccountBatchReport) -> Vec<String> {
@@ -233,6 +237,31 @@ impl Operation for EnableMany {
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.call_and_print(&self)?.exit_status()
     }
+}
+
+/// A warning for each reason with which an operator has disabled some of these accounts. Among many leavers, a ban would
+/// otherwise be lifted unnoticed.
+pub(super) async fn reason_warnings(
+    context: &AdminContext,
+    accounts: &[&BareJid],
+) -> OperationResult<Vec<String>> {
+    let mut by_reason: BTreeMap<Box<str>, Vec<String>> = BTreeMap::new();
+    for batch in accounts.chunks(WALK_PAGE_SIZE) {
+        let records = try_join_all(batch.iter().map(|account| context.disabled_record(account))).await?;
+        for (account, record) in batch.iter().zip(records) {
+            if let Some(record) = record
+                && record.by.is_none()
+                && record.deletion.is_none()
+                && let Some(reason) = record.reason
+            {
+                by_reason.entry(reason).or_default().push(account.to_string());
+            }
+        }
+    }
+    let warning = |(reason, accounts): (Box<str>, Vec<String>)| {
+        format!("this enables who was disabled or banned for “{reason:.80}”: {}", summarize_names(&accounts))
+    };
+    Ok(by_reason.into_iter().map(warning).collect())
 }
 
 /// Enables an account as one of many. That never overrules a login provider, which may have given the name to another person.

@@ -166,7 +166,12 @@ impl Operation for Restore {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let entries = batch.step(|account| restorable_entry(context, account)).await?;
         let entries: BTreeMap<BareJid, TrashEntry> = entries.into_iter().flatten().collect();
-        let warnings = rejoin_groups(context, &entries).await?;
+        let mut warnings = rejoin_groups(context, &entries).await?;
+        for account in &batch.accounts {
+            if !entries.contains_key(&account.0) && context.disabled_record(account).await?.is_some() {
+                warnings.push(format!("{account} was not deleted, and stays disabled until you enable it"));
+            }
+        }
         let groups = batch.step(|account| restore(context, entries.get(&account.0), account)).await?;
         wait_for_lists(context, groups, &batch.accounts, false).await?;
         batch.finish(warnings)

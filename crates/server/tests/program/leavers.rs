@@ -147,6 +147,28 @@ fn many_people_are_disabled_with_a_warning_and_come_back() {
 }
 
 #[test]
+fn ways_back_warn_about_a_ban_a_mix_up_and_a_reversed_move() {
+    let server = CheckedServer::start(&[UNDO]);
+    create_accounts(&server, &["ann", "coach", "troll"]);
+    run(&server, "group create juniors@ ann@ --restricted");
+    run(&server, "group create seniors@ coach@");
+    run(&server, "group move-all --from juniors@ --to seniors@");
+    let back = complete("group move-all --from seniors@ --to juniors@ --stop-on-warning");
+    wait_for("both would be restricted", || {
+        let stderr = server.command(&Vec::from_iter(back.split(' '))).stderr;
+        String::from_utf8_lossy(&stderr).contains("a restriction begins for 2 accounts")
+    });
+
+    run(&server, "user ban troll@ --reason spam");
+    let warns =
+        |report: Value, text: &str| assert!(report["warnings"].to_string().contains(text), "{report}");
+    warns(run(&server, "user restore troll@"), "was not deleted, and stays disabled");
+    warns(import(&server, "Username\ntroll\n", &["--enable-listed"]), "banned for “spam”: troll@");
+    warns(run(&server, "user enable-many troll@"), "banned for “spam”: troll@");
+    stop(server);
+}
+
+#[test]
 fn invitations_move_up_with_their_class() {
     let console = ConsoleFixture::start();
     let server = &console.server;

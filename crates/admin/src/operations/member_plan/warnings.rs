@@ -46,6 +46,7 @@ impl MemberPlan {
         context: &AdminContext,
     ) -> OperationResult<Vec<String>> {
         let mut warnings = Vec::from_iter(self.restriction_warning(context).await?);
+        warnings.extend(self.new_restriction_warning(context).await?);
         for group in self.groups.values() {
             warnings.extend(group.owner_warning(context).await?);
         }
@@ -81,13 +82,10 @@ impl MemberPlan {
         &self,
         context: &AdminContext,
     ) -> OperationResult<Option<String>> {
-        let has_restricted = |ids: &BTreeSet<String>| {
-            ids.iter().any(|id| self.groups.get(id).is_some_and(|group| group.stored.head.is_restricted))
-        };
         let leaving: Vec<&MemberChange> = self
             .changes
             .iter()
-            .filter(|change| has_restricted(&change.before) && !has_restricted(&change.after))
+            .filter(|change| self.has_restricted(&change.before) && !self.has_restricted(&change.after))
             .collect();
         let mut other_groups = BTreeMap::new();
         let mut lifted = Vec::new();
@@ -119,6 +117,37 @@ impl MemberPlan {
                 summarize_names(&lifted)
             )
         }))
+    }
+
+    /// The warning about unrestricted people who move into a restricted group, as when a move is reversed. Adding somebody
+    /// is the usual way to restrict them, and has no warning.
+    async fn new_restriction_warning(&self, context: &AdminContext) -> OperationResult<Option<String>> {
+        let is_entering = |change: &&MemberChange| {
+            let is_move = !change.before.is_subset(&change.after);
+            is_move && !self.has_restricted(&change.before) && self.has_restricted(&change.after)
+        };
+        let entering: Vec<&MemberChange> = self.changes.iter().filter(is_entering).collect();
+        let mut restricted = Vec::new();
+        for batch in entering.chunks(WALK_PAGE_SIZE) {
+            let known =
+                try_join_all(batch.iter().map(|change| self.restricting_groups(context, change))).await?;
+            for (change, ids) in batch.iter().zip(known) {
+                if ids.is_empty() {
+                    restricted.push(format!("{}@{}", change.person.username(), self.domain));
+                }
+            }
+        }
+        Ok((!restricted.is_empty()).then(|| {
+            format!(
+                "a restriction begins for {}, by the move into a restricted group: {}",
+                plural(restricted.len(), "account"),
+                summarize_names(&restricted)
+            )
+        }))
+    }
+
+    fn has_restricted(&self, ids: &BTreeSet<String>) -> bool {
+        ids.iter().any(|id| self.groups.get(id).is_some_and(|group| group.stored.head.is_restricted))
     }
 
     async fn restricting_groups(

@@ -19,6 +19,7 @@ use crate::operations::account_sheet::AccountSheet;
 use crate::operations::bulk::{BadRow, check_password, password_warning};
 use crate::operations::invitations::check_name_registrable;
 use crate::operations::member_plan::{MemberChange, MemberPlan, PlannedPerson};
+use crate::operations::user_batches::reason_warnings;
 use crate::operations::users::spelling_warning;
 use crate::{AdminContext, Caller, ControlErrorKind, OperationResult};
 
@@ -123,6 +124,8 @@ impl<'a> SheetPlan<'a> {
                 plan.unchanged += 1;
             }
         }
+        let returning: Vec<_> = plan.returning.iter().map(|person| &person.jid).collect();
+        plan.warnings.extend(reason_warnings(context, &returning).await?);
         plan.check_changes(context, caller).await?;
         let absent = current.people.iter().filter(|(username, _)| !reader.lines.contains_key(*username));
         let absent = absent.map(|(_, person)| person).filter(|person| !person.is_disabled()).collect();
