@@ -29,6 +29,9 @@ pub(super) struct AckState {
     paced_until: Duration,
     /// True if a message was sent since the last `<r/>`.
     has_unrequested_message: bool,
+    /// True if the last `<a/>` acknowledged nothing new, and no stanza was sent since. A client that counts too few
+    /// stanzas, as xmpp.js 0.14 does, would otherwise get the next `<r/>` at once, without end.
+    is_stalled: bool,
     /// True if a timer for the next `<r/>` is set.
     is_timer_set: bool,
     /// True if anything was received since the last `<r/>`.
@@ -66,7 +69,8 @@ impl AckState {
         }
         let is_within_burst =
             self.paced_until + ACK_REQUEST_DELAY <= now + ACK_REQUEST_DELAY * ACK_REQUEST_BURST;
-        if unacknowledged >= UNREQUESTED_MAX || (self.has_unrequested_message && is_within_burst) {
+        let has_many = unacknowledged >= UNREQUESTED_MAX && !self.is_stalled;
+        if has_many || (self.has_unrequested_message && is_within_burst) {
             return AckRequestTiming::Now;
         }
         if self.is_timer_set {
@@ -148,12 +152,14 @@ impl Session {
     pub(super) fn on_ack(&mut self, h: StanzaCounter) {
         self.acks.is_requested = false;
         let Some(attachment) = &mut self.attachment else { return };
+        let (before, _) = attachment.unacknowledged();
         if let Err(error) = attachment.on_ack(h) {
             if let Some(stream) = &mut self.stream {
                 stream.handled_count_too_high(error, &mut self.output);
             }
             return;
         }
+        self.acks.is_stalled = attachment.unacknowledged().0 == before;
         let attachment = attachment.number();
         self.send_to_user(FromSession::Acknowledged { attachment, h });
     }
@@ -162,6 +168,7 @@ impl Session {
     pub(super) fn count_sent(&mut self, stanza: &[u8]) {
         let metric = RuntimeCounter::sent(stanza);
         stentor_runtime::increment(metric, 1);
+        self.acks.is_stalled = false;
         self.acks.has_unrequested_message |= metric == RuntimeCounter::MessagesSent;
     }
 
@@ -284,6 +291,12 @@ mod tests {
             assert_ne!(acks.request_timing(1, at(7 + 10 * n)), AckRequestTiming::Now, "{n}");
         }
         assert_eq!(acks.request_timing(1, at(1_507)), AckRequestTiming::Now);
+    }
+
+    #[test]
+    fn client_that_acknowledges_nothing_new_is_asked_again_only_later() {
+        let mut acks = AckState { is_stalled: true, ..AckState::default() };
+        assert_eq!(acks.request_timing(UNREQUESTED_MAX, at(0)), AckRequestTiming::Later);
     }
 
     #[test]
