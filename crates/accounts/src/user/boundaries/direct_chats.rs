@@ -8,18 +8,31 @@ use stentor_xmpp::{
     IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
 };
 
+/// True for a text that asks not to be archived (XEP-0334). In a room of two, it would be a direct chat that no backend sees.
+fn is_off_the_record(stanza: &Stanza) -> bool {
+    stanza.has_child("body", ns::CLIENT)
+        && ["no-store", "no-permanent-store"].iter().any(|hint| stanza.has_child(hint, ns::HINTS))
+}
+
 impl User {
-    /// The error for a client's stanza to one other person, if the host has no direct chats.
+    /// The error for a client's stanza that others would get outside of a room's archive, if the host has no direct chats.
     pub(in crate::user) fn check_direct_chat(&self, stanza: &Stanza) -> Option<StanzaError> {
         if self.hosts.get(self.jid.domain()).is_none_or(|host| host.has_direct_chats) {
             return None;
         }
         let to = stanza.to()?;
         let is_to_other = to.local().is_some() && to.bare() != self.jid.as_str();
-        if !is_to_other || !self.is_direct(to, stanza) {
+        if !is_to_other {
             return None;
         }
-        Some(StanzaError::new(StanzaCondition::Forbidden).with_text("Your account can write only in rooms."))
+        let text = if self.is_direct(to, stanza) {
+            "Your account can write only in rooms."
+        } else if is_off_the_record(stanza) {
+            "Your account cannot send a text that the room does not archive."
+        } else {
+            return None;
+        };
+        Some(StanzaError::new(StanzaCondition::Forbidden).with_text(text))
     }
 
     /// True for a stanza that brings its sender's words, or a call, to one person.

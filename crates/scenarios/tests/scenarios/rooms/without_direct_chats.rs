@@ -48,6 +48,17 @@ fn each_way_to_one_person_is_refused_until_direct_chats_are_on() {
 }
 
 #[test]
+fn text_that_would_bypass_the_archive_is_refused() {
+    for hint in ["no-store", "no-permanent-store"] {
+        let mut scenario = in_room();
+        let hint = format!("</body><{hint} xmlns='urn:xmpp:hints'/>");
+        scenario.sends(A, &says("secret").replace("</body>", &hint));
+        scenario.assert_received(A, &["<message …type='error'…<forbidden …does not archive…"]);
+        scenario.assert_received(C, &[]);
+    }
+}
+
+#[test]
 fn rooms_markers_and_own_devices_still_work() {
     let mut scenario = in_room();
     scenario.sends(A, &says("hello"));
