@@ -75,6 +75,10 @@ await step("the people of two tenants log in by tokens, and have no chats", asyn
   }
 });
 
+await step("an app acknowledges each stanza, so that the server takes no message for missed", async () => {
+  await eventually(() => vera.account.xmpp.streamManagement.inbound - vera.received.length, 0);
+});
+
 await step("an expired token is told from a wrong one", async () => {
   assert.equal(await tryLogin(vera.address, { password: await desk("token", vera.address, 3600) }), "credentials-expired");
   assert.equal(await tryLogin(vera.address, { password: await desk("token", walt.address) }), "not-authorized");

@@ -125,6 +125,12 @@ export class Account {
       const text = stanza.getChildText("body");
       if (text) onUnsent(text);
     });
+    // xmpp.js 0.14 does not count the responses to its own requests. The server would take the last messages for missed.
+    const management = this.xmpp.streamManagement;
+    let counted = 0;
+    this.xmpp.prependListener("element", () => { counted = management.inbound; }).on("element", (element) => {
+      if (element.is("iq") && management.inbound === counted) management.inbound += 1;
+    });
     this.xmpp.on("stanza", (stanza) => {
       if (!stanza.is("message") || forwardedIn(stanza)) return;
       const { from = domain, type } = stanza.attrs;
