@@ -4,9 +4,11 @@ use super::Driver;
 use crate::actions::{Class, Content};
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use stentor_engine::{EntityCommand, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
 use stentor_entities::KINDS;
-use stentor_entity_core::groups::{self, GroupChange, GroupEdit, GroupFlags, NewGroupMember};
+use stentor_entity_core::account_model::collection::STATE;
+use stentor_entity_core::account_model::{DISABLED, DisabledRecord};
+use stentor_entity_core::groups::{self, GroupChange, GroupEdit, GroupFlags, MemberState, NewGroupMember};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::scripts::LoginClaims;
@@ -58,27 +60,30 @@ impl Driver {
         });
     }
 
+    /// Reads an account as the operations do before they add it to a group.
+    fn new_member(&self, person: Person) -> NewGroupMember {
+        let read = |queries: &[StoreQuery]| self.scenario.read(person.jid(), queries);
+        let created = groups::account_created_at(&read(&groups::account_query())).unwrap();
+        let state = match &read(&[StoreQuery::Record { collection: STATE, key: DISABLED.into() }])[..] {
+            [QueryResult::Record(Some(record))] if self.scenario.hosts().level >= FormatLevel::NEWEST => {
+                MemberState::of_account(Some(&DisabledRecord::recover(&record.value)))
+            }
+            _ => MemberState::Active,
+        };
+        NewGroupMember { local: person.name().to_owned(), created, name: None, state }
+    }
+
     pub(super) fn set_group_member(&mut self, person: Person, is_on: bool) {
-        let local = person.name().to_owned();
-        let created =
-            groups::account_created_at(&self.scenario.read(person.jid(), &groups::account_query())).unwrap();
         let edit = if is_on {
-            GroupEdit::Add(vec![NewGroupMember { local, created, ..NewGroupMember::default() }])
+            GroupEdit::Add(vec![self.new_member(person)])
         } else {
-            GroupEdit::Remove(vec![local])
+            GroupEdit::Remove(vec![person.name().to_owned()])
         };
         self.edit_group(edit);
     }
 
     pub(super) fn restrict(&mut self, person: Person, class: Class, is_on: bool) {
-        let local = person.name().to_owned();
-        let created =
-            groups::account_created_at(&self.scenario.read(person.jid(), &groups::account_query())).unwrap();
-        let members = if is_on {
-            vec![NewGroupMember { local, created, ..NewGroupMember::default() }]
-        } else {
-            Vec::new()
-        };
+        let members = if is_on { vec![self.new_member(person)] } else { Vec::new() };
         let name = "Restricted".to_owned();
         let put =
             GroupEdit::Put { name, has_room: false, members, is_new: false, imported: None, entry: None };
