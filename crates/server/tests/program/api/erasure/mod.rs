@@ -177,7 +177,8 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
     for room in [LEFT_ROOM, story::UNARCHIVED_ROOM] {
         story::join(&mut newcomer, room, "juliet");
         let history = newcomer.read_until("<subject") + &newcomer.sync();
-        assert!(!has_marker(&history), "{history}");
+        // Her invitation from the nickname that stays can arrive in between.
+        assert!(!has_marker(&history.replace("zqxsilent", "")), "{history}");
     }
     // A subscriber who was offline all the time catches up across the tombstones.
     let mut away = TestClient::bound(&api.server, address("api"), &format!("{}/a", story::AWAY));
