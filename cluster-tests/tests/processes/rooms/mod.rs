@@ -111,7 +111,12 @@ fn show_log(server: &dyn TestServer) {
 fn talk(users: &mut [RoomParticipant], sender: &str, text: &str) -> Result {
     let user = users.iter_mut().find(|user| user.nick == sender).ok_or("nobody of that name")?;
     user.send_message(text)?;
-    users.iter_mut().try_for_each(|user| user.expect_messages(&[(sender, text)]))
+    // The sender comes first, so that a message that was never sent fails with the sender's log.
+    user.expect_messages(&[(sender, text)])?;
+    for other in users.iter_mut().filter(|user| user.nick != sender) {
+        other.expect_messages(&[(sender, text)])?;
+    }
+    Ok(())
 }
 
 fn run_scenario(users: &mut Vec<RoomParticipant>, server: &mut dyn TestServer) -> Result {
