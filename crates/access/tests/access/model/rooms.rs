@@ -238,16 +238,25 @@ impl Model {
     pub(super) fn name_room(&mut self, by: Actor, room: Room) {
         self.create_secret(by.person(), Place::RoomName(room), true);
         self.room_mut(room).name = Some(self.token);
-        // A subscriber's chat list has the name, and an app that has requested the list is told of the change.
+        self.announce_details(room);
+    }
+
+    /// A subscriber's chat list has the room's name. An app that has requested the list gets it again with each new name,
+    /// and when the room is closed or opened.
+    fn announce_details(&mut self, room: Room) {
+        let Some(name) = self.room(room).name else { return };
         for person in Person::LOCAL {
             if self.participant(room, person).subscription.is_possible() {
-                self.current_secret().readers.insert(person);
+                self.secrets.get_mut(&name).unwrap().readers.insert(person);
             }
         }
     }
 
     pub(super) fn configure(&mut self, by: Actor, room: Room, setting: Setting, is_on: bool) {
         toggle(&mut self.room_mut(room).settings, setting, is_on);
+        if setting == Setting::ReadOnly {
+            self.announce_details(room);
+        }
         for person in Person::ALL {
             if setting == Setting::Moderated {
                 self.leave_voice_open(room, person);
