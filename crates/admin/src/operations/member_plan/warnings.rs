@@ -89,25 +89,21 @@ impl MemberPlan {
             .collect();
         let mut other_groups = BTreeMap::new();
         let mut lifted = Vec::new();
-        for batch in leaving.chunks(WALK_PAGE_SIZE) {
-            let known =
-                try_join_all(batch.iter().map(|change| self.restricting_groups(context, change))).await?;
-            for (change, ids) in batch.iter().zip(known) {
-                let username = change.person.username();
-                let mut stays_restricted = false;
-                // The account may not know the latest changes yet, so each of its other groups is asked.
-                for id in ids.into_iter().filter(|id| !change.before.contains(id)) {
-                    if !other_groups.contains_key(&id) {
-                        let stored = existing_group(context, &group_address(&id, &self.domain)?).await?;
-                        other_groups.insert(id.clone(), stored.unwrap_or_default());
-                    }
-                    stays_restricted |= other_groups
-                        .get(&id)
-                        .is_some_and(|group| group.head.is_restricted && group.member(username).is_some());
+        for (change, ids) in leaving.iter().zip(self.restricting_groups(context, &leaving).await?) {
+            let username = change.person.username();
+            let mut stays_restricted = false;
+            // The account may not know the latest changes yet, so each of its other groups is asked.
+            for id in ids.into_iter().filter(|id| !change.before.contains(id)) {
+                if !other_groups.contains_key(&id) {
+                    let stored = existing_group(context, &group_address(&id, &self.domain)?).await?;
+                    other_groups.insert(id.clone(), stored.unwrap_or_default());
                 }
-                if !stays_restricted {
-                    lifted.push(format!("{username}@{}", self.domain));
-                }
+                stays_restricted |= other_groups
+                    .get(&id)
+                    .is_some_and(|group| group.head.is_restricted && group.member(username).is_some());
+            }
+            if !stays_restricted {
+                lifted.push(format!("{username}@{}", self.domain));
             }
         }
         Ok((!lifted.is_empty()).then(|| {
@@ -128,13 +124,9 @@ impl MemberPlan {
         };
         let entering: Vec<&MemberChange> = self.changes.iter().filter(is_entering).collect();
         let mut restricted = Vec::new();
-        for batch in entering.chunks(WALK_PAGE_SIZE) {
-            let known =
-                try_join_all(batch.iter().map(|change| self.restricting_groups(context, change))).await?;
-            for (change, ids) in batch.iter().zip(known) {
-                if ids.is_empty() {
-                    restricted.push(format!("{}@{}", change.person.username(), self.domain));
-                }
+        for (change, ids) in entering.iter().zip(self.restricting_groups(context, &entering).await?) {
+            if ids.is_empty() {
+                restricted.push(format!("{}@{}", change.person.username(), self.domain));
             }
         }
         Ok((!restricted.is_empty()).then(|| {
@@ -150,12 +142,23 @@ impl MemberPlan {
         ids.iter().any(|id| self.groups.get(id).is_some_and(|group| group.stored.head.is_restricted))
     }
 
+    /// For each change, the ids of the restricted groups that its person's account knows of.
     async fn restricting_groups(
         &self,
         context: &AdminContext,
-        change: &MemberChange,
-    ) -> OperationResult<Vec<String>> {
-        context.restricting_groups(&change.person.account(&self.domain)?).await
+        changes: &[&MemberChange],
+    ) -> OperationResult<Vec<Vec<String>>> {
+        let mut all = Vec::new();
+        for batch in changes.chunks(WALK_PAGE_SIZE) {
+            let accounts: Vec<BareJid> = batch
+                .iter()
+                .map(|change| change.person.account(&self.domain))
+                .collect::<OperationResult<_>>()?;
+            all.extend(
+                try_join_all(accounts.iter().map(|account| context.restricting_groups(account))).await?,
+            );
+        }
+        Ok(all)
     }
 }
 
