@@ -29,7 +29,7 @@ struct RemovalNotice {
     id: u64,
 }
 
-/// What has ended.
+/// The relation to a room whose end a notice reports.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum RemovalKind {
@@ -38,7 +38,7 @@ enum RemovalKind {
 }
 
 impl RemovalKind {
-    /// What has ended, if this message of a room reports an end.
+    /// Classifies a room's message. `None` if it is no notice of a removal.
     fn of(notice: &Stanza) -> Option<Self> {
         if let Some(x) = notice.child("x", ns::MUC_USER) {
             let affiliation = x.child("item", ns::MUC_USER)?.attribute("affiliation")?;

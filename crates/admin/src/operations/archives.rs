@@ -47,7 +47,7 @@ pub struct ArchiveEntry {
     pub archive_id: Option<String>,
     /// A second id that the sender gave the message (XEP-0359), if it differs from `message_id`.
     pub origin_id: Option<String>,
-    /// What the message is: `message`, `correction`, `retraction`, `reaction`, `marker`, `receipt`, `subject`, `mention`
+    /// The message's kind: `message`, `correction`, `retraction`, `reaction`, `marker`, `receipt`, `subject`, `mention`
     /// or `other`. Later versions may add kinds.
     #[serde(default)]
     pub kind: String,

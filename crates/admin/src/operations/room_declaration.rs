@@ -65,7 +65,7 @@ pub struct Set {
     #[arg(long)]
     #[serde(default)]
     pub keep_bans: bool,
-    /// What to do if a user has created the room, for example by joining its address first [default: keep]
+    /// The action for a room that a user has created, for example by joining its address first [default: keep]
     #[arg(long, value_name = "ACTION")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_user_created: Option<UserRoomAction>,
@@ -79,7 +79,7 @@ pub struct Set {
     pub values: RoomValues,
 }
 
-/// What `room set` does to a room that a user has created.
+/// The action of `room set` for a room that a user has created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum UserRoomAction {

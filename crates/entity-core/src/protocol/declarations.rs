@@ -21,14 +21,14 @@ pub struct RoomDeclaration {
     /// True if people who are banned from the room stay so, although they are named. From format level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_bans: bool,
-    /// What becomes of a room that a user has created. From format level 6.
+    /// The policy for a room that a user has created. From format level 6.
     #[serde(default, skip_serializing_if = "UserRoomPolicy::is_keep")]
     pub if_user_created: UserRoomPolicy,
     /// The text for the people whose affiliations change. Without one, they are not notified.
     pub notice: Option<String>,
 }
 
-/// What a [`RoomDeclaration`] does to a room that a user has created.
+/// The policy of a [`RoomDeclaration`] for a room that a user has created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UserRoomPolicy {

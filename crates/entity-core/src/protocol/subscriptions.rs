@@ -33,7 +33,7 @@ pub struct RoomSubscription {
     /// Set while it is open whether the person has missed the messages after this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided_after: Option<u64>,
-    /// What the room has last said about itself. From format level 6.
+    /// The details that the room has sent last. From format level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<RoomDetails>,
     /// When the account got the subscription, in milliseconds since 1970 UTC. From format level 6.

@@ -7,7 +7,7 @@ use super::xep_0452_mentions::mentioning_id;
 use crate::room_model::is_subject;
 use stentor_xmpp::{MessageType, Stanza, ns};
 
-/// What a message does in a transcript.
+/// The kind of a message in a transcript.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageKind {
     /// Something new for people to read, or its tombstone.
@@ -51,7 +51,7 @@ impl MessageKind {
 /// exists, or has the same author.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageRelation {
-    /// What the message does.
+    /// The kind of the message.
     pub kind: MessageKind,
     /// The target, if it is named by an id that its sender has chosen.
     pub target_message_id: Option<String>,
@@ -99,7 +99,8 @@ fn classify(message: &Stanza) -> (MessageKind, Option<String>) {
         return (MessageKind::Message, None);
     }
     // A person's message comes from a full address, so it cannot pass for a mention.
-    if let Some(id) = mentioning_id(message).filter(|_| message.from().is_some_and(|from| from.is_bare())) {
+    let is_from_bare_address = message.from().is_some_and(|from| from.is_bare());
+    if is_from_bare_address && let Some(id) = mentioning_id(message) {
         return (MessageKind::Mention, Some(id));
     }
     if message_notification_kind(message) == Some(NotificationKind::Message) {

@@ -199,7 +199,7 @@ pub struct InitArguments {
     /// The folder to write to. It is created if it does not exist [default: the folder of --config, or this folder]
     #[arg(long)]
     pub folder: Option<PathBuf>,
-    /// What the server is for
+    /// The server's purpose
     #[arg(long = "for", value_name = "USE", value_enum, default_value_t)]
     pub purpose: ServerPurpose,
 }

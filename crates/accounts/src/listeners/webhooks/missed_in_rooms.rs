@@ -116,8 +116,9 @@ impl AccountWebhooksView<'_> {
     pub(super) fn emit_offline_event(&mut self, message: &Stanza, archived: Option<LogId>) {
         let is_mention = self.has_webhook(WebhookEventKind::RoomMessageMissed)
             && mentioning_message(message).is_some_and(|inner| message_notification_kind(&inner).is_some());
-        let Some(room) = message.from().map(Jid::bare).filter(|_| is_mention) else {
-            return self.emit_message_event(WebhookEventKind::MessageOffline, message, archived);
+        let room = match message.from() {
+            Some(from) if is_mention => from.bare(),
+            _ => return self.emit_message_event(WebhookEventKind::MessageOffline, message, archived),
         };
         if self.may_subscribe_unloaded(room) {
             let query = StoreQuery::Record { collection: SUBSCRIPTIONS, key: room.into() };

@@ -1,4 +1,4 @@
-//! What a person gets when a membership ends, begins again, or lies beyond a seal.
+//! The notices and messages of a membership that ends, begins again, or lies beyond a seal.
 
 use super::declarations::{ALICE, CAROL, chat, declaration, declares, describe, request};
 use super::subscribers::{between, chats, logs_in, texts};

@@ -1,4 +1,4 @@
-//! What the person does before the export and the erasure.
+//! The person's actions before the export and the erasure.
 
 use serde_json::json;
 
