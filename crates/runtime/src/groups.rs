@@ -1,13 +1,8 @@
 //! Requests to the groups of a host, for operations and for sessions that use an invitation.
 
 use crate::RuntimeHandle;
-use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::account_model::{DISABLED, DisabledRecord};
-use stentor_entity_core::groups::{
-    self, GroupChange, GroupChangeOutcome, GroupEdit, MemberState, NewGroupMember, account_created_at,
-    account_query,
-};
+use stentor_engine::{EntityKey, QueryResult};
+use stentor_entity_core::groups::{self, GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
 use stentor_xmpp::BareJid;
 
 /// Attempts to join a group. Its entity may be moving to another member.
@@ -19,26 +14,12 @@ impl RuntimeHandle {
     /// # Errors
     /// The store has not responded.
     pub async fn group_member(&self, account: &BareJid) -> Result<Option<NewGroupMember>, &'static str> {
-        let mut queries = account_query();
-        queries.push(StoreQuery::Record { collection: STATE, key: DISABLED.into() });
-        let mut query_result = self.read(EntityKey::User(account.clone()), queries).await;
-        let (Some(QueryResult::Record(disabled)), [QueryResult::Record(_), QueryResult::Record(_)]) =
-            (query_result.pop(), &query_result[..])
+        let query_result = self.read(EntityKey::User(account.clone()), NewGroupMember::queries()).await;
+        let [QueryResult::Record(_), QueryResult::Record(_), QueryResult::Record(_)] = &query_result[..]
         else {
             return Err("the store did not respond; try again");
         };
-        let state = if self.level() >= FormatLevel::NEWEST {
-            MemberState::of_account(disabled.map(|record| DisabledRecord::recover(&record.value)).as_ref())
-        } else {
-            MemberState::Active
-        };
-        let member = |(local, created): (&str, u64)| NewGroupMember {
-            local: local.to_owned(),
-            created,
-            name: None,
-            state,
-        };
-        Ok(account.local().zip(account_created_at(&query_result)).map(member))
+        Ok(account.local().and_then(|local| NewGroupMember::from_account(local, &query_result, self.level())))
     }
 
     /// Adds an account to a group of its host, as an invitation names it. Returns false if that was rejected or failed.

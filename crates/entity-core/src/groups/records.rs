@@ -5,14 +5,14 @@
 
 use super::{CONTACTS_MAX, NewGroupMember};
 use crate::account_model::collection::{ACCOUNT, STATE};
-use crate::account_model::{CREDENTIALS, DisabledRecord};
+use crate::account_model::{CREDENTIALS, DISABLED, DisabledRecord};
 use crate::protocol::groups::GroupMembership;
 use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
-use stentor_engine::{Collection, QueryResult, StoreQuery};
+use stentor_engine::{Collection, FormatLevel, QueryResult, StoreQuery};
 use stentor_xmpp::BareJid;
 
 /// One record for each group, under its id.
@@ -310,6 +310,27 @@ pub fn account_created_at(query_result: &[QueryResult]) -> Option<u64> {
     let [QueryResult::Record(Some(_)), QueryResult::Record(created)] = query_result else { return None };
     let at = || stored::decode::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
     Some(at().unwrap_or(0))
+}
+
+impl NewGroupMember {
+    /// The store queries about an account, for [`Self::from_account`].
+    pub fn queries() -> Vec<StoreQuery> {
+        let mut queries = account_query();
+        queries.push(StoreQuery::Record { collection: STATE, key: DISABLED.into() });
+        queries
+    }
+
+    /// The member for the account with this localpart. `None` if there is no account.
+    pub fn from_account(local: &str, query_result: &[QueryResult], level: FormatLevel) -> Option<Self> {
+        let [account @ .., QueryResult::Record(disabled)] = query_result else { return None };
+        let state = if level >= FormatLevel::NEWEST {
+            let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
+            MemberState::of_account(disabled.as_ref())
+        } else {
+            MemberState::Active
+        };
+        Some(Self { local: local.to_owned(), created: account_created_at(account)?, name: None, state })
+    }
 }
 
 /// The store queries about an account, for [`restricting_groups`].

@@ -4,11 +4,9 @@ use super::Driver;
 use crate::actions::{Class, Content};
 use crate::cast::{Domain, Person};
 use crate::channels::Output;
-use stentor_engine::{EntityCommand, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, LogId, QueryResult, StoreQuery};
 use stentor_entities::KINDS;
-use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::account_model::{DISABLED, DisabledRecord};
-use stentor_entity_core::groups::{self, GroupChange, GroupEdit, GroupFlags, MemberState, NewGroupMember};
+use stentor_entity_core::groups::{self, GroupChange, GroupEdit, GroupFlags, NewGroupMember};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::scripts::LoginClaims;
@@ -62,15 +60,8 @@ impl Driver {
 
     /// Reads an account as the operations do before they add it to a group.
     fn new_member(&self, person: Person) -> NewGroupMember {
-        let read = |queries: &[StoreQuery]| self.scenario.read(person.jid(), queries);
-        let created = groups::account_created_at(&read(&groups::account_query())).unwrap();
-        let state = match &read(&[StoreQuery::Record { collection: STATE, key: DISABLED.into() }])[..] {
-            [QueryResult::Record(Some(record))] if self.scenario.hosts().level >= FormatLevel::NEWEST => {
-                MemberState::of_account(Some(&DisabledRecord::recover(&record.value)))
-            }
-            _ => MemberState::Active,
-        };
-        NewGroupMember { local: person.name().to_owned(), created, name: None, state }
+        let query_result = self.scenario.read(person.jid(), &NewGroupMember::queries());
+        NewGroupMember::from_account(person.name(), &query_result, self.scenario.hosts().level).unwrap()
     }
 
     pub(super) fn set_group_member(&mut self, person: Person, is_on: bool) {
