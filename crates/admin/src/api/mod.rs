@@ -2,6 +2,7 @@
 //!
 //! One handler serves all operations. It checks the token, the rate and the role before it reads the body.
 
+mod concerns;
 mod events;
 mod lists;
 mod openapi;
@@ -133,6 +134,7 @@ async fn run_operation(
     let output = task.await.map_err(|_| ControlError::failed())??;
     let mut output = if paged.is_some() { json!({ "entries": output }) } else { output };
     lists::add_paging_keys(&mut output);
+    concerns::close_subjects(&mut output);
     Ok(output)
 }
 

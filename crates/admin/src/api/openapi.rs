@@ -3,7 +3,7 @@
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{IDEMPOTENCY_HEADER, events, lists};
+use super::{IDEMPOTENCY_HEADER, concerns, events, lists};
 use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 /// The statuses of refusals, with their meanings.
@@ -29,6 +29,7 @@ pub(super) fn description() -> Value {
     let mut named = settings.for_serialize().into_generator();
     let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
     let mut schemas = named.take_definitions(true);
+    concerns::close_subject_schema(&mut schemas);
     let mut paths = Map::new();
     for (entry, output) in outputs {
         let name = entry.metadata.name;
