@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::diagnostic::{ConfigDiagnostic, ConfigDiagnostics, DiagnosticSeverity, SourceLocation};
-use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
+use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX, SYNTAX_ERRORS_MAX};
 use super::setting::ConfigReader;
 use super::tree::ConfigTable;
 use super::{
@@ -144,6 +144,7 @@ fn read(
 ) -> (Config, Vec<ConfigDiagnostic>, ConfigTable) {
     let mut reader = ConfigReader::default();
     let mut root = tree::parse(text, &mut reader.diagnostics);
+    let summary = summarize_syntax_errors(&reader.diagnostics);
     let broken: Vec<SourceLocation> =
         reader.diagnostics.iter().map(|diagnostic| diagnostic.location.clone()).collect();
     reader.is_partial = !broken.is_empty();
@@ -175,7 +176,29 @@ fn read(
         });
     }
     encoding::check(&root, &mut reader.diagnostics);
-    (config, reader.diagnostics, root)
+    (config, summary.unwrap_or(reader.diagnostics), root)
+}
+
+/// The only diagnostics for a file with too many errors of syntax: their number, and the first of them.
+fn summarize_syntax_errors(errors: &[ConfigDiagnostic]) -> Option<Vec<ConfigDiagnostic>> {
+    if errors.len() <= SYNTAX_ERRORS_MAX {
+        return None;
+    }
+    let mut listed = errors.to_vec();
+    listed.sort_by(|a, b| a.location.cmp(&b.location));
+    listed.truncate(SYNTAX_ERRORS_MAX);
+    listed.push(ConfigDiagnostic {
+        severity: DiagnosticSeverity::Error,
+        location: SourceLocation::Whole,
+        setting: String::new(),
+        message: format!(
+            "this is probably no TOML file: it has {} errors of syntax, of which the first follow. `stentor init` \
+             writes a configuration",
+            errors.len()
+        ),
+        allowed: String::new(),
+    });
+    Some(listed)
 }
 
 /// Checks the length of the socket's path. An error is reported where the socket is named, or else where its folder is.

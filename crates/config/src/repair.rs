@@ -194,16 +194,16 @@ impl SectionTracker {
 }
 
 /// A table's header, as far as it can be read.
-struct TableHeader<'a> {
+pub(super) struct TableHeader<'a> {
     /// The number of opening brackets.
     depth: usize,
-    name: &'a str,
+    pub(super) name: &'a str,
     /// The text after the name.
     rest: &'a str,
 }
 
 impl<'a> TableHeader<'a> {
-    fn parse(line: &'a str) -> Option<Self> {
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
         let line = line.trim();
         let depth = line.bytes().take(2).take_while(|byte| *byte == b'[').count();
         if depth == 0 {

@@ -71,7 +71,11 @@ impl<T: Copy + PartialEq + Sync> ValueRule<T> for ChoiceRule<T> {
     }
 
     fn read(&self, node: &ConfigNode, reader: &mut ConfigReader) -> Option<T> {
-        let text = reader.expect_text(node, || self.allowed())?;
+        let Some(text) = node.text() else {
+            let message = "must be one of the allowed words, in quotes".to_owned();
+            reader.report(&node.location, message, self.allowed());
+            return None;
+        };
         let value = self.0.iter().find(|(name, _)| *name == text).map(|(_, value)| *value);
         if value.is_none() {
             let hint = suggestion(text, self.0.iter().map(|(name, _)| *name), "\"");

@@ -2,8 +2,8 @@
 //! component is used for reading, comparing and reloading, and by the tests of the example file.
 
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
-use super::suggest::suggestion;
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
+use super::unknown_key;
 
 /// The effect of a reload (SIGHUP) on a changed setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -276,9 +276,8 @@ impl ConfigReader {
     }
 
     fn report_unknown_key<C: ConfigSection>(&mut self, key: &str, location: &SourceLocation) {
-        let keys = C::SETTINGS.iter().map(|setting| setting.key);
-        let what = format!("is not a known setting{}", suggestion(key, keys.clone(), ""));
-        self.report(location, what, keys.collect::<Vec<_>>().join(", "));
+        let (message, allowed) = unknown_key::explain(key, C::SETTINGS.iter().map(|setting| setting.key));
+        self.report(location, message, allowed);
     }
 }
 

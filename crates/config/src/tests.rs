@@ -217,7 +217,7 @@ fn each_error_names_location_and_allowed_values() {
         "HOST\nkeep = 'yes'\nregistration = true\n[host.contact]\nabuse = ['root@example.org', 'mailto:']\n",
         &[
             "/etc/s.toml:5:8: host.0.keep: is text; allowed: true or false",
-            "/etc/s.toml:6:16: host.0.registration: is true or false; allowed: \"off\", \"invited\", \"open\"",
+            "/etc/s.toml:6:16: host.0.registration: must be one of the allowed words, in quotes; allowed: \"off\", \"invited\", \"open\"",
             "/etc/s.toml:8:10: host.0.contact.abuse: is \"root@example.org\"; allowed: URIs that begin with mailto:, \
          xmpp:, https: or tel:, of at most 1024 bytes",
             "/etc/s.toml:8:30: host.0.contact.abuse: is \"mailto:\"; allowed: URIs that begin with mailto:, \

@@ -6,7 +6,8 @@ use std::ops::Range;
 use toml::de::{DeTable, DeValue};
 
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
-use super::repair;
+use super::limits::SYNTAX_ERRORS_MAX;
+use super::{duplicates, repair};
 
 /// The prefix of the environment variables for settings. The setting's name follows, with two underscores between its
 /// parts: `STENTOR__LIMITS__STANZA_BYTES_MAX`, `STENTOR__HOST__0__DOMAIN`.
@@ -138,7 +139,7 @@ fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<
     // A key seemed to be there twice only because the header of its table could not be read.
     diagnostics.extend(errors.into_iter().filter(|error| {
         error.location.line().is_some_and(|line| headers.contains(&line))
-            && !error.message.contains("duplicate key")
+            && !error.message.contains(DUPLICATE)
     }));
     let (root, errors) = read(&closed, text);
     diagnostics.extend(errors);
@@ -149,6 +150,9 @@ fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<
 /// value.
 const UNCLOSED: [&str; 2] = ["unclosed array", "unclosed inline table"];
 
+/// The parser's error for a key or a table that occurs twice.
+const DUPLICATE: &str = "duplicate key";
+
 /// Reads `text`. Locations refer to `written`, whose lines begin in the same way.
 fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
     let line_index = LineIndex::new(text);
@@ -157,10 +161,19 @@ fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
     let (document, errors) = DeTable::parse_recoverable(text);
     let diagnostic = |found: toml::de::Error| {
         let location = found.span().map_or(SourceLocation::Whole, location);
-        let what = format!("invalid TOML: {}", found.message().trim().replace('\n', ", "));
-        error(location, String::new(), what)
+        error(
+            location,
+            String::new(),
+            format!("invalid TOML: {}", found.message().trim().replace('\n', ", ")),
+        )
     };
-    let errors = errors.into_iter().map(diagnostic).collect();
+    let mut errors: Vec<_> = errors.into_iter().map(diagnostic).collect();
+    // Each explanation reads the text again.
+    for error in errors.iter_mut().filter(|error| error.message.contains(DUPLICATE)).take(SYNTAX_ERRORS_MAX) {
+        if let Some(explanation) = error.location.line().and_then(|line| duplicates::explain(text, line)) {
+            error.message = format!("{}: {explanation}", error.message);
+        }
+    }
     (table(document.get_ref(), &location), errors)
 }
 
@@ -416,6 +429,26 @@ mod tests {
     }
 
     #[test]
+    fn duplicate_names_its_first_line() {
+        check(
+            "[log]\n[web] # First.\naccount = true\n[tls]\n[web]\n",
+            &["5:2: invalid TOML: duplicate key: the section [web] already begins on line 2."],
+        );
+        check(
+            "[web]\nlisten = []\n[admin]\nlisten = []\n#listen = 1\nlisten = []\n",
+            &["6:1: invalid TOML: duplicate key: listen is already set on line 4."],
+        );
+    }
+
+    #[test]
+    fn file_in_another_language_gets_few_errors() {
+        let lua = "-- A comment of Lua\nmodules_enabled = {\n    \"roster\"; -- A module\n}\n".repeat(50);
+        let mut expected = vec![" this is probably no TOML file"];
+        expected.extend([""; crate::limits::SYNTAX_ERRORS_MAX]);
+        check(&lua, &expected);
+    }
+
+    #[test]
     fn settings_under_a_broken_header_stay_there() {
         check("[listen\nc2s = \n", &["1:8: invalid TOML: unclosed table", "2:7: invalid TOML: "]);
         check(
@@ -423,7 +456,7 @@ mod tests {
             &[
                 "3:8: invalid TOML: unclosed table",
                 "4:13: limits.depth_max: is 1; allowed: ",
-                "5:1: limits.format: is not a known setting; ",
+                "5:1: limits.format: belongs under [log]",
             ],
         );
         check(
