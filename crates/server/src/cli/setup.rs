@@ -180,11 +180,17 @@ fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Resul
 /// Sets the domain, and all settings that an ACME order needs.
 fn add_acme(document: &mut DocumentMut, config: &Config, arguments: &SetupArguments) -> Result<(), String> {
     let first = config.hosts.first().map_or("", |host| &host.domain);
-    if config.cluster.is_some() || first != "localhost" && first != arguments.domain {
+    if config.cluster.is_some() {
+        return Err(
+            "this command supports only a single server. For a cluster, see docs/certificates.md".to_owned()
+        );
+    }
+    // The accounts of that domain would become unreachable, and only the operator knows whether they matter.
+    if first != "localhost" && first != arguments.domain {
         return Err(format!(
-            "this command supports only a single server whose first domain is localhost or {}. For \
-                 other setups, see docs/certificates.md",
-            arguments.domain
+            "this server's domain is {first}, so nothing was changed. If that was a mistake, correct the line \
+             `domain = \"{first}\"` under [[host]] in the configuration file, and run the command again. Accounts \
+             of {first} do not move. To serve both domains, see docs/domains.md"
         ));
     }
     set(document, "host", "domain", arguments.domain.as_str())?;
@@ -365,7 +371,10 @@ mod tests {
             );
             assert_eq!(config.admin.undo_delete_days, 30);
             assert_eq!(set_up(&done, "example.org").as_ref(), Ok(&done));
-            assert!(set_up(&done, "example.net").is_err());
+            let refusal = set_up(&done, "example.net").unwrap_err();
+            let line = refusal.split('`').nth(1).unwrap();
+            let corrected = set_up(&done.replace(line, "domain = 'example.net'"), "example.net").unwrap();
+            assert_eq!(parse(&corrected).unwrap().hosts[0].domain, "example.net");
         }
     }
 

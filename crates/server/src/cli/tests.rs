@@ -167,6 +167,17 @@ fn usage_error_is_reported_like_other_failures() {
     check("user add example.org", "invalid value 'example.org' for '<JID>': write an account as name@domain");
 }
 
+#[test]
+fn command_of_another_server_leads_to_its_equivalent() {
+    for (typed, expected) in
+        [("adduser", "'stentor user create'"), ("restart", "'systemctl restart stentor'")]
+    {
+        let error = arguments::parse(&["stentor".into(), typed.into()]).expect_err("no command");
+        let message = usage_failure(&error).message;
+        assert!(message.contains(expected) && !message.contains("similar"), "{message}");
+    }
+}
+
 /// A folder made by `stentor init` for these domains.
 fn initialised(domains: &[&str]) -> tempfile::TempDir {
     initialised_for(arguments::ServerPurpose::People, domains)
