@@ -5,7 +5,7 @@ use super::certificate::{ascii, domain_verifier};
 use super::failure::S2sError;
 use super::limits::{DOMAIN_CONNECT_TIMEOUT, NEGOTIATION_TIMEOUT};
 use super::registry::TargetAttempt;
-use super::resolve::connect;
+use super::resolve::{S2sResolver, connect};
 use super::socket::PeerSocket;
 use super::targets::S2sTarget;
 use std::collections::VecDeque;
@@ -40,24 +40,26 @@ impl FederationManager {
         to: &str,
         purpose: &StreamPurpose,
     ) -> Result<EstablishedStream, S2sError> {
-        self.connect_recording(from, to, purpose, &mut Vec::new()).await
+        self.connect_recording(&self.resolver, from, to, purpose, &mut Vec::new()).await
     }
 
     /// Opens a stream in the name of a domain of this server, and appends each tried server to `attempts`.
     pub(super) async fn connect_recording(
         &self,
+        resolver: &S2sResolver,
         from: &str,
         to: &str,
         purpose: &StreamPurpose,
         attempts: &mut Vec<TargetAttempt>,
     ) -> Result<EstablishedStream, S2sError> {
-        timeout(DOMAIN_CONNECT_TIMEOUT, self.connect_any(from, to, purpose, attempts))
+        timeout(DOMAIN_CONNECT_TIMEOUT, self.connect_any(resolver, from, to, purpose, attempts))
             .await
             .unwrap_or(Err(S2sError::Silent))
     }
 
     async fn connect_any(
         &self,
+        resolver: &S2sResolver,
         from: &str,
         to: &str,
         purpose: &StreamPurpose,
@@ -70,7 +72,7 @@ impl FederationManager {
         let configured = settings.targets.get(to);
         let (targets, mut domain_error) = match configured {
             Some(targets) => (targets.clone(), S2sError::NoService),
-            None => self.resolver.targets(to).await?,
+            None => resolver.targets(to).await?,
         };
         let is_private_allowed = settings.private_addresses || configured.is_some();
         // Each server, with the addresses that its earlier turns have left. Those wait behind the other servers, so
@@ -78,7 +80,7 @@ impl FederationManager {
         let mut turns: VecDeque<_> = targets.into_iter().map(|target| (target, Vec::new())).collect();
         while let Some((target, mut untried)) = turns.pop_front() {
             let is_first_turn = untried.is_empty();
-            let stream = match self.open_socket(&target, &mut untried, is_private_allowed).await {
+            let stream = match Self::open_socket(resolver, &target, &mut untried, is_private_allowed).await {
                 Ok(socket) => {
                     let negotiated = self.negotiate(socket, &target, (from, to), purpose);
                     let stream = timeout(NEGOTIATION_TIMEOUT, negotiated).await;
@@ -110,13 +112,13 @@ impl FederationManager {
 
     /// Connects to one of the `untried` addresses of a server, and removes it. Looks them up if there are none.
     async fn open_socket(
-        &self,
+        resolver: &S2sResolver,
         target: &S2sTarget,
         untried: &mut Vec<SocketAddr>,
         is_private_allowed: bool,
     ) -> Result<PeerSocket, S2sError> {
         if untried.is_empty() {
-            *untried = self.resolver.addresses(target, is_private_allowed).await?;
+            *untried = resolver.addresses(target, is_private_allowed).await?;
         }
         let socket = connect(untried).await;
         let socket = socket.map_err(|error| S2sError::Connection(error.kind().to_string()))?;

@@ -2,7 +2,9 @@
 
 use super::FederationManager;
 use super::certificate::{ascii, domain_verifier};
+use super::failure::S2sError;
 use super::registry::S2sProbeResult;
+use super::resolve::S2sResolver;
 
 /// The result of the checks.
 #[derive(Clone, Debug)]
@@ -23,7 +25,16 @@ impl FederationManager {
         let tls = self.tls.load();
         let own = tls.certificate(domain);
         let certificate = domain_verifier(own.as_ref().map(|own| &*own.cert), &tls.roots)(domain).err();
-        FederationDiagnostics { records, certificate, attempt: self.probe(from, domain).await }
+        let mut attempt = self.probe_with(&S2sResolver::without_hosts_file(), from, domain).await;
+        if let Err(reason) = &mut attempt.outcome
+            && *reason == S2sError::Private.to_string()
+        {
+            reason.push_str(
+                ". If public DNS has the right address, a resolver on this machine, such as systemd-resolved, may \
+                 have taken this one from /etc/hosts",
+            );
+        }
+        FederationDiagnostics { records, certificate, attempt }
     }
 
     /// Looks up these SRV records of a domain, as in [`FederationDiagnostics::records`].

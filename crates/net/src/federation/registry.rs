@@ -3,6 +3,7 @@
 use super::connect::EstablishedStream;
 use super::limits::COMMAND_QUEUE_MAX;
 use super::outgoing::OutgoingS2sCommand;
+use super::resolve::S2sResolver;
 use super::targets::S2sTarget;
 use super::{FederationManager, FederationSettings, S2sTlsConfig};
 use parking_lot::Mutex;
@@ -215,8 +216,19 @@ impl FederationManager {
     /// Tests whether a stream to a domain can be opened, in the name of a domain of this server. The stream is closed
     /// at once.
     pub async fn probe(&self, from: &str, domain: &str) -> S2sProbeResult {
+        self.probe_with(&self.resolver, from, domain).await
+    }
+
+    /// [`Self::probe`], with this resolver.
+    pub(super) async fn probe_with(
+        &self,
+        resolver: &S2sResolver,
+        from: &str,
+        domain: &str,
+    ) -> S2sProbeResult {
         let mut tried = Vec::new();
-        let reached = self.connect_recording(from, domain, &StreamPurpose::Stanzas, &mut tried).await;
+        let reached =
+            self.connect_recording(resolver, from, domain, &StreamPurpose::Stanzas, &mut tried).await;
         let outcome = match reached {
             Ok(EstablishedStream { mut socket, mut stream, mut output, by_certificate, .. }) => {
                 stream.close(&mut output);

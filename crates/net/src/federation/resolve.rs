@@ -6,7 +6,7 @@ use super::file_cache::FileBackedCache;
 use super::limits::{ADDRESSES_MAX, CONNECT_TIMEOUT, CONNECTION_ATTEMPT_DELAY, TARGETS_MAX};
 use super::targets::{S2sTarget, SrvRecord, sort_records};
 use hickory_resolver::TokioResolver;
-use hickory_resolver::config::LookupIpStrategy;
+use hickory_resolver::config::{LookupIpStrategy, ResolveHosts};
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::RData;
 use std::io;
@@ -26,9 +26,10 @@ const FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
 /// DNS as configured in the system. The configuration is read again when it changes.
 pub(super) struct S2sResolver(FileBackedCache<Option<TokioResolver>>);
 
-fn system_resolver() -> Option<TokioResolver> {
+fn system_resolver(hosts: ResolveHosts) -> Option<TokioResolver> {
     let resolver = TokioResolver::builder_tokio().and_then(|mut builder| {
         builder.options_mut().ip_strategy = LookupIpStrategy::Ipv6AndIpv4;
+        builder.options_mut().use_hosts_file = hosts;
         builder.build()
     });
     if let Err(error) = &resolver {
@@ -68,7 +69,13 @@ fn targets_from_srv(
 
 impl S2sResolver {
     pub(super) fn new() -> Self {
-        Self(FileBackedCache::new(FILES.map(Into::into).into(), system_resolver))
+        Self(FileBackedCache::new(FILES.map(Into::into).into(), || system_resolver(ResolveHosts::Auto)))
+    }
+
+    /// A resolver that finds what other machines find: it ignores `/etc/hosts`, where installers give the machine's own
+    /// name a loopback address.
+    pub(super) fn without_hosts_file() -> Self {
+        Self(FileBackedCache::new(FILES.map(Into::into).into(), || system_resolver(ResolveHosts::Never)))
     }
 
     /// Returns the servers of a domain in the order in which to try them, and the domain's error before any is tried.
