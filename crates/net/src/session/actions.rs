@@ -163,12 +163,15 @@ impl Session {
         let account = account.map(|account| account.to_string()).unwrap_or_default();
         let failure = refusal.condition();
         let reason = refusal.name();
-        // Operators ban addresses by the second message.
-        if refusal.is_about_mechanism() {
-            tracing::info!(%account, %failure, reason, address = %self.address, "refused a SASL mechanism");
+        // Operators ban addresses by the first message. An outage must not ban those who know their password.
+        let message = if refusal.is_guess() {
+            "authentication failed"
+        } else if refusal.is_about_mechanism() {
+            "refused a SASL mechanism"
         } else {
-            tracing::info!(%account, %failure, reason, address = %self.address, "authentication failed");
-        }
+            "refused a login"
+        };
+        tracing::info!(%account, %failure, reason, address = %self.address, "{message}");
     }
 
     /// Sends the stanzas of this read to the user together.
