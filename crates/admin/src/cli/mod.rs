@@ -3,6 +3,7 @@
 mod aliases;
 mod commands;
 mod escape;
+mod journal;
 mod output;
 mod password;
 mod terminal;
@@ -10,5 +11,6 @@ mod terminal;
 pub use aliases::{EXAMPLES, command_name};
 pub use commands::{ParsedCommand, add_commands};
 pub use escape::{ControlCharEscaper, escaped, is_hidden};
+pub use journal::journal_prefix;
 pub use output::{CliError, CliErrorKind, CliOutput, duration, plural, table, write};
 pub use terminal::CliSession;

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use stentor_config::{ConfigDiagnostics, ConfigError};
+use tracing::Level;
 
-use super::escaped;
+use super::{escaped, journal_prefix};
 use crate::socket::ControlClientError;
 use crate::{ControlError, ControlErrorKind};
 
@@ -137,11 +138,15 @@ impl CliOutput {
     pub fn print_warning(&self, text: &str, diagnostics: Option<&ConfigDiagnostics>) {
         if self.is_json {
             let diagnostics = diagnostics.map(ConfigDiagnostics::to_json).unwrap_or_default();
-            write_stderr([object(serde_json::json!({ "warning": text }), &diagnostics).to_string()]);
+            write_stderr(
+                Level::WARN,
+                [object(serde_json::json!({ "warning": text }), &diagnostics).to_string()],
+            );
             return;
         }
         let lines = diagnostics.map(ConfigDiagnostics::lines).unwrap_or_default();
         write_stderr(
+            Level::WARN,
             lines.iter().map(String::as_str).chain([text]).map(|line| format!("stentor: {}", escaped(line))),
         );
     }
@@ -149,8 +154,8 @@ impl CliOutput {
     /// Prints the progress of a long command.
     pub fn print_progress(&self, text: &str) {
         match self.is_json {
-            true => write_stderr([serde_json::json!({ "progress": text }).to_string()]),
-            false => write_stderr([format!("stentor: {text}")]),
+            true => write_stderr(Level::INFO, [serde_json::json!({ "progress": text }).to_string()]),
+            false => write_stderr(Level::INFO, [format!("stentor: {text}")]),
         }
     }
 
@@ -158,9 +163,12 @@ impl CliOutput {
     pub fn print_error(&self, error: &CliError) -> ExitCode {
         if self.is_json {
             let report = serde_json::json!({ "error": error.message, "kind": error.kind });
-            write_stderr([object(report, &error.diagnostics).to_string()]);
+            write_stderr(Level::ERROR, [object(report, &error.diagnostics).to_string()]);
         } else {
-            write_stderr(error.message.lines().map(|line| format!("stentor: {}", escaped(line))));
+            write_stderr(
+                Level::ERROR,
+                error.message.lines().map(|line| format!("stentor: {}", escaped(line))),
+            );
         }
         ExitCode::from(error.kind.exit_code())
     }
@@ -177,9 +185,10 @@ fn object(mut report: serde_json::Value, diagnostics: &[serde_json::Value]) -> s
 }
 
 /// Writes to the standard error output. Errors are ignored, since there is no other place to report them.
-fn write_stderr(lines: impl IntoIterator<Item = String>) {
+fn write_stderr(level: Level, lines: impl IntoIterator<Item = String>) {
     let mut error = io::stderr().lock();
-    let _ = lines.into_iter().try_for_each(|line| writeln!(error, "{line}"));
+    let prefix = journal_prefix(level);
+    let _ = lines.into_iter().try_for_each(|line| writeln!(error, "{prefix}{line}"));
 }
 
 fn write_json(text: serde_json::Result<String>) -> Result<(), CliError> {

@@ -6,9 +6,9 @@
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal};
 
-use stentor_admin::cli::{ControlCharEscaper, escaped};
+use stentor_admin::cli::{ControlCharEscaper, escaped, journal_prefix};
 use stentor_config::{LogConfig, LogFormat};
-use tracing::Subscriber;
+use tracing::{Metadata, Subscriber};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::debug_fn;
 use tracing_subscriber::layer::SubscriberExt;
@@ -63,7 +63,7 @@ pub(crate) fn start_logging(config: &LogConfig) -> Result<LogControl, LogError> 
         LogFormat::Pretty => true,
         LogFormat::Json => false,
     };
-    let lines = if is_pretty { pretty(is_terminal, io::stderr) } else { json(io::stderr) };
+    let lines = if is_pretty { pretty(is_terminal, StandardError) } else { json(StandardError) };
     let recent_warnings = RecentWarnings::default();
     Registry::default().with(filter).with(lines).with(recent_warnings.clone()).try_init()?;
     Ok(LogControl { filter: handle, recent_warnings })
@@ -91,6 +91,35 @@ where
     Box::new(layer.with_writer(EscapingMakeWriter(writer)))
 }
 
+/// The standard error output, with the priority of each line if the journal reads it.
+struct StandardError;
+
+impl MakeWriter<'_> for StandardError {
+    type Writer = PrefixedLine;
+
+    fn make_writer(&self) -> PrefixedLine {
+        PrefixedLine("")
+    }
+
+    fn make_writer_for(&self, metadata: &Metadata<'_>) -> PrefixedLine {
+        PrefixedLine(journal_prefix(*metadata.level()))
+    }
+}
+
+/// Writes one line to the standard error output, after this prefix.
+struct PrefixedLine(&'static str);
+
+impl io::Write for PrefixedLine {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(&[std::mem::take(&mut self.0).as_bytes(), bytes].concat())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Escapes the hidden characters that JSON allows in its strings. They do not occur anywhere else in it.
 struct EscapingMakeWriter<W>(W);
 
@@ -99,6 +128,10 @@ impl<'a, W: MakeWriter<'a>> MakeWriter<'a> for EscapingMakeWriter<W> {
 
     fn make_writer(&'a self) -> Self::Writer {
         EscapingWriter(self.0.make_writer())
+    }
+
+    fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> Self::Writer {
+        EscapingWriter(self.0.make_writer_for(metadata))
     }
 }
 
