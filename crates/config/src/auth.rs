@@ -18,6 +18,13 @@ pub enum MechanismSetting {
     External,
 }
 
+impl MechanismSetting {
+    /// Its name in SASL and in the settings.
+    pub fn name(self) -> &'static str {
+        MECHANISMS.iter().find(|(_, mechanism)| *mechanism == self).map_or("", |(name, _)| name)
+    }
+}
+
 pub(super) const MECHANISMS: &[(&str, MechanismSetting)] = &[
     ("SCRAM-SHA-512", MechanismSetting::ScramSha512),
     ("SCRAM-SHA-256", MechanismSetting::ScramSha256),

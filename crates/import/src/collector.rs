@@ -2,6 +2,7 @@
 //! the data that is not imported.
 
 use crate::error::Result;
+use crate::file_links;
 use crate::history::{ImportHistory, ImportHistoryCache, SourceOrigin};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
@@ -144,6 +145,7 @@ impl<'a> ImportCollector<'a> {
                 &format!("{kind}: it has more than {PIECE_BYTES_MAX} bytes"),
             );
         }
+        file_links::observe(&record, self)?;
         self.spool.put(owner, (record, json), placement)?;
         (self.progress)(self.spool.added());
         Ok(())

@@ -16,6 +16,7 @@ mod collector;
 mod ejabberd;
 pub mod erlang;
 mod error;
+mod file_links;
 mod groups;
 mod history;
 mod input;

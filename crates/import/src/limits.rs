@@ -47,3 +47,8 @@ pub(crate) const STABLE_FILE_AGE: Duration = Duration::from_secs(3);
 
 /// The number of sources whose combinations a run recognises as the sources of earlier runs. Each doubles the work.
 pub(crate) const COMBINED_SOURCES_MAX: usize = 6;
+
+/// Different beginnings of the links of imported files that the report names. A server has had one or two.
+pub(crate) const LINK_ORIGINS_MAX: usize = 16;
+/// The scheme, host and port of such a link. A name in DNS has at most 253 bytes.
+pub(crate) const LINK_ORIGIN_BYTES_MAX: usize = 270;

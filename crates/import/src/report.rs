@@ -3,7 +3,7 @@
 use crate::error::{MigrationError, Result};
 use crate::limits::{NAMES_MAX, REASONS_MAX};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_transfer::{TransferOwner, TransferRecord};
 
 /// The data that an import or an export has transferred, changed or left out.
@@ -17,6 +17,9 @@ pub struct MigrationReport {
     pub left_out: BTreeMap<String, MigrationFinding>,
     /// The items that are transferred in another form, by the reason.
     pub changed: BTreeMap<String, MigrationFinding>,
+    /// The scheme, host and port of the links to the imported files, as far as unencrypted messages show them.
+    #[serde(skip)]
+    pub link_origins: BTreeSet<String>,
     /// The files that are truncated or damaged, each with its reason. [`MigrationReport::check_damage`] names them.
     #[serde(skip)]
     pub(crate) damaged: MigrationFinding,

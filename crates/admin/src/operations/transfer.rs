@@ -7,7 +7,6 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stentor_config::MechanismSetting;
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::groups::GroupImport;
 use stentor_entity_core::transfer::{
@@ -74,6 +73,9 @@ pub struct DomainImportSettings {
     pub archive_days: Option<u32>,
     /// The hash functions with which SCRAM is offered.
     pub hashes: Vec<String>,
+    /// The SASL mechanisms that are offered, in order of preference.
+    #[serde(default)]
+    pub mechanisms: Vec<String>,
     /// The maximum number of contacts per account.
     pub contacts_max: usize,
     /// The maximum number of offline messages per account.
@@ -103,12 +105,7 @@ impl Operation for Describe {
         let domain_role = hosts.domains.find(&self.domain);
         let settings =
             domain_role.as_ref().and_then(|served| config.host_config(served.host)).unwrap_or_default();
-        let hash = |mechanism: &MechanismSetting| match mechanism {
-            MechanismSetting::ScramSha512 => Some("SHA-512".to_owned()),
-            MechanismSetting::ScramSha256 => Some("SHA-256".to_owned()),
-            MechanismSetting::ScramSha1 => Some("SHA-1".to_owned()),
-            _ => None,
-        };
+        let mechanisms = settings.effective_mechanisms(&config.auth).iter().map(|mechanism| mechanism.name());
         let role = domain_role.as_ref().map(|domain_role| match domain_role.role {
             DomainRole::Accounts => "accounts",
             DomainRole::Rooms => "rooms",
@@ -125,7 +122,12 @@ impl Operation for Describe {
             role: role.map(Into::into),
             profile,
             archive_days,
-            hashes: settings.effective_mechanisms(&config.auth).iter().filter_map(hash).collect(),
+            hashes: mechanisms
+                .clone()
+                .filter_map(|name| name.strip_prefix("SCRAM-"))
+                .map(Into::into)
+                .collect(),
+            mechanisms: mechanisms.map(Into::into).collect(),
             contacts_max: hosts.limits.roster_items_max,
             waiting_max: hosts.limits.offline_messages_max,
             waiting_bytes_max: hosts.limits.offline_bytes_max,

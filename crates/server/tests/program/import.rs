@@ -22,6 +22,8 @@ const HALL: &str = "hall@rooms.example.org";
 /// The keys of the password "pencil".
 const KEYS: &str = r#"return { iteration_count = 4096; salt = "1e8994a3-5b22-4ed7-8ea5-afd3438da8ce";
     stored_key = "39d5984124a1c4dbc64e36ca1ca4618216d8e1b8"; server_key = "95c2fab1759179335aa51e4bc7e08f0a7da2c2f2" }"#;
+/// The setting for accounts with [`KEYS`]. The server's other mechanisms stay.
+const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-1", "PLAIN"]"#;
 const WEB: [(&str, &str); 2] =
     [("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"), ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]")];
 
@@ -117,10 +119,7 @@ fn users_find_their_data_after_an_import() {
         planned["left_out"]["contacts: the address is invalid"]["names"],
         json!(["juliet@example.org a b@c"])
     );
-    assert!(
-        planned["settings"][0].as_str().unwrap().starts_with("mechanisms = [\"SCRAM-SHA-1\"]"),
-        "{planned}"
-    );
+    assert!(planned["settings"][0].as_str().unwrap().starts_with(MECHANISMS), "{planned}");
     assert_eq!(run(&server, "import", &[], &source), planned);
 
     let (mut romeo, _) = TestClient::starttls(&server, address("moving"), "example.org");
@@ -387,6 +386,34 @@ fn second_room_service_gets_its_own_host() {
 }
 
 #[test]
+fn dry_run_names_the_host_and_port_of_old_links() {
+    let server = CheckedServer::start(&WEB);
+    let link = |url: &str| {
+        let oob =
+            format!(r#"{{ {{ "{url}"; name = "url" }}; name = "x"; attr = {{ xmlns = "jabber:x:oob" }} }};"#);
+        item(url, 1, r#"from = "romeo@example.org/a""#, &oob)
+    };
+    let notes = |archive: String| {
+        let upload = r#"item({ name = "request"; key = "old-random"; with = "juliet@example.org" });"#;
+        let files = [
+            ("example%2eorg/accounts/juliet.dat", KEYS),
+            ("example%2eorg/archive/juliet.list", &archive),
+            ("upload/uploads.list", upload),
+            ("upload/http_file_share/old%2drandom.bin", "picture"),
+        ];
+        run(&server, "import", &["--dry-run"], &folder_with(&server, &files))["notes"].to_string()
+    };
+    let foreign = link("https://example.net/file_share/other-random/a.png");
+    let found = notes(foreign.clone() + &link("https://share.example.org:5281/file_share/old-random/a.png"));
+    assert!(
+        found.contains("begin with https://share.example.org:5281.") && !found.contains(".net"),
+        "{found}"
+    );
+    let found = notes(foreign);
+    assert!(found.contains("No unencrypted message") && !found.contains(".net"), "{found}");
+}
+
+#[test]
 fn dry_run_names_the_profile_of_a_stored_domain() {
     let server = CheckedServer::start(&[]);
     change_file(&server, |text| text + PROFILE);
@@ -401,7 +428,7 @@ fn dry_run_names_the_profile_of_a_stored_domain() {
     let expected = [
         r#""news.{domain}" after "pubsub.{domain}" in the list pubsub_domain in the [[profile]] "default""#,
         r#"a further [[host]] with domain = "host.muc.stored.example" and rooms_domain = "muc.stored.example""#,
-        r#"mechanisms = ["SCRAM-SHA-1"] in the [[profile]] "default" of stored.example"#,
+        &format!(r#"{MECHANISMS} in the [[profile]] "default" of stored.example"#),
     ];
     for (index, start) in expected.into_iter().enumerate() {
         assert!(planned["settings"][index].as_str().unwrap().starts_with(start), "{planned}");

@@ -15,6 +15,7 @@ use super::server::call;
 
 /// The hash functions of SCRAM, the strongest first.
 const HASHES: [&str; 3] = ["SHA-512", "SHA-256", "SHA-1"];
+const PLAIN: &str = "PLAIN";
 
 /// A domain of accounts, rooms or nodes in a source.
 pub(super) struct SourceDomain {
@@ -39,13 +40,29 @@ impl SourceDomain {
 
     /// Returns the `mechanisms` setting that the domain needs so that all clients can log in, if it lacks it.
     fn mechanisms(&self) -> Option<String> {
-        let missing_hashes = self.missing_hashes.lock();
-        let is_needed = self.facts.hashes.iter().any(|offered| missing_hashes.contains(offered.as_str()));
-        let common = HASHES.into_iter().filter(|hash| !missing_hashes.contains(hash));
-        let common: Vec<String> = common.map(|hash| format!("\"SCRAM-{hash}\"")).collect();
-        let list = if common.is_empty() { "\"PLAIN\"".to_owned() } else { common.join(", ") };
-        is_needed.then(|| format!("mechanisms = [{list}]"))
+        let usable = usable_mechanisms(&self.facts.mechanisms, &self.missing_hashes.lock())?;
+        Some(format!("mechanisms = {usable:?}"))
     }
+}
+
+/// Removes the SCRAM mechanisms whose keys are missing from the `offered` ones, and keeps the others, such as PLAIN.
+/// `None` if there is nothing to remove.
+fn usable_mechanisms(offered: &[String], missing_hashes: &BTreeSet<&str>) -> Option<Vec<String>> {
+    let lacks_keys =
+        |name: &String| name.strip_prefix("SCRAM-").is_some_and(|hash| missing_hashes.contains(hash));
+    if !offered.iter().any(lacks_keys) {
+        return None;
+    }
+    let mut usable: Vec<String> = offered.iter().filter(|name| !lacks_keys(name)).cloned().collect();
+    if !usable.iter().any(|name| name.starts_with("SCRAM-")) {
+        // Without any keys in common, only PLAIN works for all accounts.
+        let common = HASHES.into_iter().find(|hash| !missing_hashes.contains(hash));
+        let replacement = common.map_or(PLAIN.to_owned(), |hash| format!("SCRAM-{hash}"));
+        if !usable.contains(&replacement) {
+            usable.push(replacement);
+        }
+    }
+    Some(usable)
 }
 
 fn domain_role(owner: &TransferOwner) -> &'static str {
@@ -189,6 +206,11 @@ impl SourceDomains {
         for ((_, name), SourceDomain { facts, .. }) in
             self.0.iter().filter(|((role, _), _)| *role == "accounts")
         {
+            if !facts.mechanisms.iter().any(|mechanism| mechanism == PLAIN) {
+                notes.push(format!(
+                    "{name} does not offer PLAIN. If the old server did, add it to mechanisms: some programs need it."
+                ));
+            }
             if facts.archive_days == Some(0) {
                 notes.push(format!(
                     "{name} keeps archives forever. If the old server deleted them, set archive_days."
@@ -200,12 +222,30 @@ impl SourceDomains {
                 ));
             }
         }
-        if has_files {
-            notes.push(
-                "Files keep their URLs, so the old host name and port must be routed to web.listen."
-                    .to_owned(),
-            );
-        }
         notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_mechanisms_without_keys_are_removed() {
+        for (offered, missing, expected) in [
+            (
+                "EXTERNAL SCRAM-SHA-256 SCRAM-SHA-1 PLAIN",
+                "SHA-512 SHA-256",
+                Some("EXTERNAL SCRAM-SHA-1 PLAIN"),
+            ),
+            ("SCRAM-SHA-1 PLAIN", "SHA-512 SHA-256", None),
+            ("SCRAM-SHA-256", "SHA-512 SHA-256", Some("SCRAM-SHA-1")),
+            ("EXTERNAL SCRAM-SHA-1", "SHA-512 SHA-256 SHA-1", Some("EXTERNAL PLAIN")),
+            ("SCRAM-SHA-1 PLAIN", "SHA-512 SHA-256 SHA-1", Some("PLAIN")),
+        ] {
+            let offered: Vec<String> = offered.split(' ').map(Into::into).collect();
+            let usable = usable_mechanisms(&offered, &missing.split(' ').collect());
+            assert_eq!(usable.map(|usable| usable.join(" ")).as_deref(), expected, "{offered:?} {missing}");
+        }
     }
 }

@@ -125,8 +125,25 @@ fn import(
         ..cli_error
     })?;
     let summary = run.into_summary();
-    let notes = domains.notes(summary.report.counts.contains_key("files"));
+    let has_files = summary.report.counts.contains_key("files");
+    let mut notes = domains.notes(has_files);
+    if has_files {
+        notes.push(note_on_links(&summary.report.link_origins));
+    }
     Ok(TransferSummary { settings: domains.missing_settings(), notes, ..summary })
+}
+
+/// Says which host name and port must lead to this server, so that the links of imported files work.
+fn note_on_links(origins: &BTreeSet<String>) -> String {
+    let origins: Vec<&str> = origins.iter().map(String::as_str).collect();
+    let known = match origins.as_slice() {
+        [] => ". No unencrypted message shows one, so look it up in the old server's settings".to_owned(),
+        _ => format!(", which begin with {}", origins.join(" or ")),
+    };
+    format!(
+        "Files keep their URLs{known}. Add the port to web.listen and the host name to web.other_names, or use a \
+         reverse proxy: see docs/migrate.md."
+    )
 }
 
 /// Returns the domains of all owners that are imported. Omitted owners are recorded in the report.
