@@ -11,7 +11,9 @@ use super::certificate::FileChecker;
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::limits::LOGO_BYTES_MAX;
 use super::listen::any_address;
-use super::rule::{BoolRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, PathRule, TextRule};
+use super::rule::{
+    BoolRule, DomainRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, PathRule, TextRule,
+};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live, restart};
 use super::tree::ConfigNode;
 use super::urls::{page_url, public_url};
@@ -27,6 +29,8 @@ pub struct WebConfig {
     /// The public URL of the port, without a trailing slash. `None` means the host's domain with the first port in
     /// `listen`.
     pub public_url: Option<String>,
+    /// Further host names of the port, which the first host's certificate must cover.
+    pub other_names: Vec<String>,
     /// True if users can manage their accounts at `/account/`.
     pub account: bool,
     /// The operator's name, which brands the pages that users see.
@@ -59,6 +63,7 @@ impl Default for WebConfig {
             listen: any_address(5443),
             proxies: Vec::new(),
             public_url: None,
+            other_names: Vec::new(),
             account: false,
             name: None,
             logo: None,
@@ -94,6 +99,13 @@ impl ConfigSection for WebConfig {
         restart(
             "public_url",
             &FieldBinding(|config: &mut Self| &mut config.public_url, OptionalRule(PublicUrlRule)),
+        ),
+        restart(
+            "other_names",
+            &FieldBinding(
+                |config: &mut Self| &mut config.other_names,
+                ListRule { item: DomainRule, min: 0, max: 16 },
+            ),
         ),
         restart("account", &FieldBinding(|config: &mut Self| &mut config.account, BoolRule)),
         restart("name", &FieldBinding(|config: &mut Self| &mut config.name, OptionalRule(TextRule))),

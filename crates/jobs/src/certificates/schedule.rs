@@ -44,6 +44,7 @@ pub(super) fn tls_names(config: &Config, host: &VirtualHost) -> Option<Vec<Strin
         let url = config.web.public_url.as_deref().and_then(|url| url.parse::<stentor_outbound::Uri>().ok());
         let name = url.as_ref().and_then(|url| url.host()).filter(|name| name.contains(char::is_alphabetic));
         names.extend(name.filter(|name| !name.starts_with('[')).map(str::to_owned));
+        names.extend(config.web.other_names.iter().cloned());
     }
     let mut seen = BTreeSet::new();
     let ascii = names.into_iter().map(|name| idna::domain_to_ascii(&name).unwrap_or(name));
@@ -216,6 +217,9 @@ mod tests {
         check(&closed("xmpp.a.example"), "ü.example", "xn--tda.example");
         check(&closed("a.example"), "a.example", "a.example");
         check(&closed("192.0.2.1"), "a.example", "a.example");
+        let moved = "federation.enabled = false\nweb.other_names = ['share.a.example', 'a.example']";
+        check(moved, "a.example", "a.example share.a.example");
+        check(moved, "ü.example", "xn--tda.example");
         let bridges = "[components]\nsecrets = { 'irc.a.example' = 's', 'own.a.example' = 's' }\nfederated = ['irc.a.example']";
         check(bridges, "a.example", "a.example rooms.a.example irc.a.example");
     }
