@@ -7,16 +7,23 @@
     chat.py invited URL Paris follows the invitation of docs/family.md, and finds the group's contacts and room
     chat.py register    Mercutio signs up from his client, as docs/public.md allows
     chat.py meeting     the steps of a meeting, on the hosts of docs/jitsi.md
+    chat.py share       Tybalt uploads a file, and sends himself its link, which is printed
+    chat.py fetch URL   Tybalt logs in, and downloads that file
+    chat.py plain ADDRESS PASSWORD   prints the outcome of one login as Juliet from this IP address
 
 The server is found by DNS, and its certificate must be for the domain and of an authority that the system trusts.
 """
 
 import asyncio
+import base64
 import os
+import re
+import socket
 import ssl
 import sys
 from urllib.parse import urlencode
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
+from xml.etree import ElementTree
 
 from slixmpp import JID, ClientXMPP
 from slixmpp.exceptions import PresenceError
@@ -168,6 +175,48 @@ async def meeting() -> None:
         await client.leave()
 
 
+FILE = b"Peace? I hate the word."
+UPLOAD = "urn:xmpp:http:upload:0"
+
+
+async def share() -> None:
+    tybalt = await Client("tybalt").enter()
+    tybalt.register_plugin("xep_0066")
+    request = tybalt.make_iq_get(ito=f"share.{DOMAIN}")
+    request.append(ElementTree.Element(f"{{{UPLOAD}}}request", filename="a.txt", size=str(len(FILE))))
+    slot = (await request.send()).xml
+    put, get = (slot.find(f".//{{{UPLOAD}}}{name}") for name in ("put", "get"))
+    urlopen(Request(put.get("url"), FILE, {header.get("name"): header.text for header in put}, method="PUT")).close()
+    message = tybalt.make_message(tybalt.boundjid.bare, get.get("url"), mtype="chat")
+    message["oob"]["url"] = get.get("url")
+    message.send()
+    await tybalt.read(get.get("url"))
+    await tybalt.leave()
+    print(get.get("url"))
+
+
+async def fetch(link: str) -> None:
+    tybalt = await Client("tybalt").enter()
+    assert tybalt["feature_mechanisms"].mech.name == "PLAIN"
+    await tybalt.leave()
+    assert urlopen(link).read() == FILE
+
+
+async def plain(source: str, password: str) -> None:
+    try:
+        reader, writer = await asyncio.open_connection(DOMAIN, 5223, ssl=True, family=socket.AF_INET, local_addr=(source, 0))
+    except ConnectionRefusedError:
+        print("unreachable")
+        return
+    writer.write(f"<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' to='{DOMAIN}' "
+                 "version='1.0'>".encode())
+    await reader.readuntil(b"</stream:features>")
+    credentials = base64.b64encode(f"\0juliet\0{password}".encode())
+    writer.write(b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>" + credentials + b"</auth>")
+    print(re.findall(r"<([a-z-]+)", (await reader.readuntil(b"/>")).decode())[-1])
+    writer.close()
+
+
 WAYS = {"both": both, "to-absent": to_absent, "catch-up": catch_up, "stay": stay, "invited": invited, "register": register,
-        "meeting": meeting}
+        "meeting": meeting, "share": share, "fetch": fetch, "plain": plain}
 asyncio.get_event_loop().run_until_complete(WAYS[sys.argv[1]](*sys.argv[2:]))

@@ -13,7 +13,8 @@ fenced() {
 }
 
 # configure PAGE HEADING: puts the settings below the heading into the package's configuration. A `toml` block is pasted at
-# the end. An `ini` block has sections that the file already has, so its settings go below the existing headers.
+# the end. An `ini` block has sections that the file already has, so its settings go below the existing headers,
+# in place of those of the same name.
 configure() {
     local file=/etc/stentor/stentor.toml header line
     [ -n "$(fenced '(toml|ini)' "$1" "$2")" ] || { echo "$1 has no settings below \"$2\""; exit 1; }
@@ -21,9 +22,21 @@ configure() {
     fenced ini "$1" "$2" | while read -r line; do
         case $line in
             "["*) header=$(grep --line-number --line-regexp --fixed-strings --max-count 1 "$line" $file | cut -d: -f1) ;;
-            ?*) sed -i "${header}a $line" $file ;;
+            ?*)
+                sed -i "$((header + 1)),/^\[/ { /^${line%% *} *=/d }" $file
+                sed -i "${header}a $line" $file
+                ;;
         esac
     done
+}
+
+# eventually COMMAND...: repeats the command until it succeeds, for up to a minute.
+eventually() {
+    for _ in $(seq 300); do
+        ! "$@" >/dev/null 2>&1 || return 0
+        sleep 0.2
+    done
+    "$@"
 }
 
 # The one thing that a command of the page asks for is a password. The authority is that of this world.
@@ -49,6 +62,7 @@ ip address add 2001:db8::10/128 dev lo 2>/dev/null || true
     echo 'example SOA example hostmaster 1 60 60 60 60'
     echo 'example NS example'
     fenced zone install.md
+    fenced zone migrate.md | sed 's/^ *//'
 } >example.zone
 cat >nsd.conf <<NSD
 server:

@@ -23,7 +23,7 @@ const HALL: &str = "hall@rooms.example.org";
 const KEYS: &str = r#"return { iteration_count = 4096; salt = "1e8994a3-5b22-4ed7-8ea5-afd3438da8ce";
     stored_key = "39d5984124a1c4dbc64e36ca1ca4618216d8e1b8"; server_key = "95c2fab1759179335aa51e4bc7e08f0a7da2c2f2" }"#;
 /// The setting for accounts with [`KEYS`]. The server's other mechanisms stay.
-const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-1", "PLAIN"]"#;
+const MECHANISMS: &str = r#"mechanisms = ["SCRAM-SHA-1", "PLAIN", "EXTERNAL"]"#;
 const WEB: [(&str, &str); 2] =
     [("STENTOR__WEB__LISTEN", "[\"127.0.0.1:0\"]"), ("STENTOR__WEB__PROXIES", "[\"127.0.0.1\"]")];
 
