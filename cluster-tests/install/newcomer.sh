@@ -76,7 +76,7 @@ body = b'{"jid": "nurse@example.org"}'
 request = web.Request("http://127.0.0.1:15281/api/v1/user.export", body, {"Authorization": f"Bearer {token}"})
 assert len(web.urlopen(request).read()) > 12_000_000
 PYTHON
-follow migrate.md "Take over the ports"
+. "$HERE/moving.sh"
 
 step "A secret that root can read, and the server cannot"
 chgrp root /etc/stentor/certificates.secret
@@ -121,6 +121,7 @@ chat catch-up
 
 follow monitoring.md "Check that the server is running"
 follow monitoring.md "Logs"
+. "$HERE/banning.sh"
 follow rooms.md "Create, configure and delete rooms"
 follow history.md "Export or delete a user's messages"
 follow web.md "Invite users with a link or QR code"

@@ -1,6 +1,11 @@
 //! The causes that operators and users see when another server cannot be reached, and the records that others find
 //! for this server (S081 of docs/security.md).
 
+use std::fs;
+use std::process::Command;
+
+use stentor_testkit::process::run;
+
 use super::peers::PeerServer;
 use super::testbed::{DomainProof, FederationTestbed, OURS};
 use super::{Result, message, read_until};
@@ -51,7 +56,13 @@ fn scenario(testbed: &FederationTestbed) -> Result {
         Err(error) if error.contains("dead.test cannot be reached: no connection to its server") => {}
         result => return Err(format!("connected to nobody: {result:?}")),
     }
-    let found = testbed.command(&["check", "dns", "our.test"], "")?;
+    // Debian's installer writes such a line for the machine's own name. Other servers do not see it.
+    let hosts = tempfile::NamedTempFile::new().map_err(|error| error.to_string())?;
+    fs::write(&hosts, "127.0.0.1 localhost\n127.0.1.1 xmpp.our.test\n").map_err(|error| error.to_string())?;
+    run(Command::new("mount").arg("--bind").arg(hosts.path()).arg("/etc/hosts"))?;
+    let found = testbed.command(&["check", "dns", "our.test"], "");
+    run(Command::new("umount").arg("/etc/hosts"))?;
+    let found = found?;
     for line in [
         "_xmpp-server._tcp.rooms.our.test SRV: xmpp.our.test:5299",
         "_xmpps-server._tcp.our.test SRV: missing",

@@ -110,6 +110,10 @@ fn outage_does_not_count_as_wrong_password() {
     allow_all_except(&service, &[]);
     assert_contains(&plain(&server, JULIET, PASSWORD).1, "<success");
     assert_eq!(metric(&server, "logins_total{outcome=\"unavailable\"}"), 12.0);
+    // fail2ban would count the other line.
+    let logged = |message: &str| server.log().iter().filter(|line| line.contains(message)).count();
+    wait_for("the log", || logged("refused a login") == 12);
+    assert_eq!(logged("authentication failed"), 0);
 
     let mut client = connect(&server, "example.net");
     let request_count = service.requests().len();
