@@ -1,6 +1,6 @@
 //! fjall: a log-structured merge tree. A batch is one record of its journal, synced by `fdatasync`. Readers have
 //! snapshots. After a failed sync, fjall refuses all further writes. `journal.rs` repairs the journal after a power
-//! failure.
+//! failure, and `metadata.rs` the files that describe the tables.
 //!
 //! A damaged block fails each read of it, and ends fjall's worker at the next merge. Then the database is closed,
 //! `salvage.rs` removes the block, and the database is opened again.
@@ -14,6 +14,8 @@
 //! frees what it has replaced. `priority.rs` keeps it from taking the arbiters' CPU time.
 
 mod cleanup;
+mod manifest;
+mod metadata;
 mod periodic;
 mod priority;
 mod writeback;
@@ -28,6 +30,7 @@ use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, LsmError, PersistMode,
     Readable, Snapshot,
 };
+use manifest::ManifestCopy;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use periodic::PeriodicThread;
 use std::cell::Cell;
@@ -83,6 +86,8 @@ struct OpenDatabase {
     retained: Mutex<RetainedData>,
     /// The size of the memtable at the last release of memory.
     previous_memtable_bytes: AtomicU64,
+    /// Must be the last field, so that it is dropped after fjall's worker has ended.
+    manifest_copy: ManifestCopy,
 }
 
 impl FjallTable {
@@ -150,7 +155,13 @@ impl FjallTable {
 impl OpenDatabase {
     fn new(directory: &StoreDirectory, cache_bytes: u64) -> Result<Self, StoreError> {
         let files = directory.files();
-        if !journal::repair_journals(&files)? && salvage::tables(&files)?.is_empty() {
+        let is_used = journal::is_used(&files)? || !salvage::tables(&files)?.is_empty();
+        // This comes first, so that a refusal changes no file.
+        if is_used {
+            metadata::repair(&files)?;
+        }
+        journal::repair_journals(&files)?;
+        if !is_used {
             directory.clear()?;
         }
         // `journal.rs` reads the journal, and its rows are soon in a table.
@@ -174,19 +185,10 @@ impl OpenDatabase {
         Ok(opened)
     }
 
-    /// fjall keeps the options with which a keyspace was created.
     fn from_database(database: Database) -> Result<Self, StoreError> {
-        // New tables are merged again soon, so they stay as they are.
-        let compression = CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]);
-        // Without partitions, a table's filter and its index are one block each, of half a megabyte or more. The cache
-        // has four shards per core, and keeps no block above 80 % of a shard. Each lookup would then read both again.
-        // Flushed tables need partitions too: fjall may move them to a level where it does not keep them in memory.
-        let options = KeyspaceCreateOptions::default()
-            .data_block_compression_policy(compression)
-            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
-            .index_block_partitioning_policy(PartitioningPolicy::all(true));
-        let rows = database.keyspace("rows", || options)?;
+        let rows = open_rows(&database)?;
         Ok(Self {
+            manifest_copy: ManifestCopy::new(rows.path()),
             database,
             rows,
             repair: Arc::new(Once::new()),
@@ -315,6 +317,20 @@ impl OrderedTable for FjallTable {
         }
         Ok(())
     }
+}
+
+/// Opens or creates the keyspace with the rows. fjall keeps the options with which a keyspace was created.
+fn open_rows(database: &Database) -> fjall::Result<Keyspace> {
+    // New tables are merged again soon, so they stay as they are.
+    let compression = CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]);
+    // Without partitions, a table's filter and its index are one block each, of half a megabyte or more. The cache
+    // has four shards per core, and keeps no block above 80 % of a shard. Each lookup would then read both again.
+    // Flushed tables need partitions too: fjall may move them to a level where it does not keep them in memory.
+    let options = KeyspaceCreateOptions::default()
+        .data_block_compression_policy(compression)
+        .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+        .index_block_partitioning_policy(PartitioningPolicy::all(true));
+    database.keyspace("rows", || options)
 }
 
 /// Concatenates all keys and values.

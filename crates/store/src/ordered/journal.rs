@@ -33,22 +33,35 @@ const COPY_CHUNK_BYTES: usize = 64 * 1024;
 /// The file beside the engine's folder with one line: the name of the newest journal at the last close, and its length.
 const LENGTH_FILE: &str = "journal-length";
 
-/// Repairs the journals. Returns false if nothing was ever written to them.
+/// True if anything was written to the journals. fjall fills a new one with zeros.
+///
+/// # Errors
+/// The files cannot be read.
+pub(super) fn is_used(files: &Path) -> io::Result<bool> {
+    for path in journals(files)? {
+        let mut file = File::open(path)?;
+        if batch(&mut BufReader::new(&file))?.is_some() || !after(&mut file, 0)?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Repairs the journals.
 ///
 /// # Errors
 /// The files cannot be read or replaced.
-pub(super) fn repair_journals(files: &Path) -> io::Result<bool> {
+pub(super) fn repair_journals(files: &Path) -> io::Result<()> {
     let journals = journals(files)?;
     let record = files.with_file_name(LENGTH_FILE);
     // fjall starts again with the first journal's name, and the record does not describe that file.
     if journals.is_empty() && record.exists() {
         fs::remove_file(record)?;
     }
-    let mut is_used = false;
     for path in &journals {
-        is_used |= repair_journal(files, path, Some(path) == journals.last())?;
+        repair_journal(files, path, Some(path) == journals.last())?;
     }
-    Ok(is_used)
+    Ok(())
 }
 
 /// Records the length of the newest journal. No commit may be in flight. The record is not synced: an older or
@@ -74,7 +87,7 @@ fn recorded_length(files: &Path, journal: &Path) -> Option<u64> {
 }
 
 /// fjall writes only to the newest journal.
-fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool> {
+fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<()> {
     let mut file = File::open(path)?;
     let end = intact_length(&file)?;
     let rest = after(&mut file, end)?;
@@ -106,7 +119,7 @@ fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<bool
             replaced => replaced?,
         }
     }
-    Ok(end > 0 || !rest.is_empty())
+    Ok(())
 }
 
 /// The journals, oldest first.

@@ -4,7 +4,7 @@
 use crate::directory::MODE;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use stentor_files::{create_folder, sync_tree};
 
 const FOLDER: &str = "damaged";
@@ -12,22 +12,48 @@ const LOSSES: &str = "losses.txt";
 
 /// Copies a damaged file before it is changed, and records the loss. `files` is the engine's folder.
 pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
-    let folder = files.with_file_name(FOLDER);
-    create_folder(&folder, MODE)?;
-    let name = file.file_name().unwrap_or_default().display();
-    let copy = folder.join(format!("{}-{name}", losses(files)?.len() + 1));
-    // An incomplete copy would take the space that the next commits need.
-    if let Err(error) = fs::copy(file, &copy) {
-        let _ = fs::remove_file(&copy);
-        return Err(error);
-    }
-    let mut list = File::options().create(true).append(true).open(folder.join(LOSSES))?;
-    writeln!(list, "{} was damaged: {loss}. A copy was saved as {}", file.display(), copy.display())?;
+    record(files, file, loss, &[file.to_owned()])?;
     tracing::error!(
         file = %file.display(), loss,
         "a file of the store is damaged; continuing without that part. Run `stentor store check`, and \
          restore a backup to recover the lost rows"
     );
+    Ok(())
+}
+
+/// Copies the files of a damaged part of the engine's metadata before it is repaired, and records that.
+pub(super) fn keep_metadata(files: &Path, part: &Path, originals: &[PathBuf]) -> io::Result<()> {
+    record(files, part, "its metadata was rebuilt, and no row is lost", originals)?;
+    tracing::error!(
+        file = %part.display(),
+        "metadata of the store is damaged or missing; rebuilding it, and no row is lost. Check the disk, and run \
+         `stentor store check`"
+    );
+    Ok(())
+}
+
+/// Copies the originals, and adds a line to the list of losses.
+fn record(files: &Path, damaged: &Path, loss: &str, originals: &[PathBuf]) -> io::Result<()> {
+    let folder = files.with_file_name(FOLDER);
+    create_folder(&folder, MODE)?;
+    let number = losses(files)?.len() + 1;
+    let mut copies = Vec::new();
+    for original in originals {
+        let copy = folder.join(format!("{number}-{}", original.file_name().unwrap_or_default().display()));
+        // An incomplete copy would take the space that the next commits need.
+        if let Err(error) = fs::copy(original, &copy) {
+            let _ = fs::remove_file(&copy);
+            return Err(error);
+        }
+        copies.push(copy);
+    }
+    let saved = match &*copies {
+        [] => String::new(),
+        [copy] => format!(". A copy was saved as {}", copy.display()),
+        _ => format!(". Copies were saved as {}/{number}-*", folder.display()),
+    };
+    let mut list = File::options().create(true).append(true).open(folder.join(LOSSES))?;
+    writeln!(list, "{} was damaged: {loss}{saved}", damaged.display())?;
     sync_tree(&folder)
 }
 

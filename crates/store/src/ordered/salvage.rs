@@ -20,13 +20,18 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// The files of all tables with rows, without opening the database. `files` is the engine's folder.
 pub(super) fn tables(files: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = |folder: PathBuf| match fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        found => found?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>(),
-    };
     // Keyspace 0 is fjall's list of the others. It deletes those that the list lacks, so no row may be left out there.
-    let keyspaces = entries(files.join("keyspaces"))?.into_iter().filter(|keyspace| !keyspace.ends_with("0"));
-    Ok(keyspaces.map(|keyspace| entries(keyspace.join("tables"))).collect::<io::Result<Vec<_>>>()?.concat())
+    let keyspaces =
+        entries(&files.join("keyspaces"))?.into_iter().filter(|keyspace| !keyspace.ends_with("0"));
+    Ok(keyspaces.map(|keyspace| entries(&keyspace.join("tables"))).collect::<io::Result<Vec<_>>>()?.concat())
+}
+
+/// The paths in a folder. A missing folder has none.
+pub(super) fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    match fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        found => found?.map(|entry| Ok(entry?.path())).collect(),
+    }
 }
 
 /// True if a part of the table fails its checksum.

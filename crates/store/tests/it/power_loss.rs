@@ -183,7 +183,7 @@ fn store_opens_after_power_loss_during_first_start() {
 fn store_with_commits_is_never_cleared() {
     let fixture = PowerLossFixture::after(1);
     fs::remove_file(fixture.directory.path().join("store/rows/version")).unwrap();
-    assert!(fixture.open().is_err());
+    assert_eq!(tail(&*fixture.open().unwrap()), is_tail(1));
     assert_eq!(used(&fixture.journal()), fixture.ends[1]);
 }
 

@@ -50,7 +50,7 @@ impl RetainedData {
     }
 }
 
-/// Frees what no snapshot needs, and returns the memory that is still in use.
+/// Copies a new manifest, frees what no snapshot needs, and returns the memory that is still in use.
 pub(super) fn clean_up(shared: &SharedDatabase) -> StoreMemory {
     // Each snapshot holds the read lock. So if the write lock is free, only future snapshots matter.
     let (opened, next_snapshot) = match shared.try_write() {
@@ -60,8 +60,11 @@ pub(super) fn clean_up(shared: &SharedDatabase) -> StoreMemory {
         }
         None => (shared.read(), None),
     };
-    let Ok(OpenDatabase { database, rows, retained, .. }) = &*opened else { return StoreMemory::default() };
+    let Ok(OpenDatabase { database, rows, retained, manifest_copy, .. }) = &*opened else {
+        return StoreMemory::default();
+    };
     let mut retained = retained.lock();
+    manifest_copy.update(rows.tree.current_version().id());
     retained.add_current(&rows.tree);
     if rows.tree.version_free_list_len() > 0 {
         // fjall's own estimate advances only while many snapshots are taken.
