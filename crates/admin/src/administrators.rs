@@ -5,7 +5,8 @@ use stentor_entity_core::protocol::accounts::SetRole;
 
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::status::{GrantValidity, RoleScope};
+use stentor_entity_core::DomainTable;
+use stentor_entity_core::account_model::status::{AccountGeneration, GrantValidity, RoleScope};
 use stentor_entity_core::account_model::{ROLE, collection};
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
@@ -24,8 +25,18 @@ pub(crate) struct RoleGrant {
 }
 
 impl RoleGrant {
-    pub(crate) fn new(role: AdminRole, domain: Option<String>, expires: Option<u64>) -> Self {
-        Self { v: VERSION, role, scope: RoleScope { domain, since: AdminContext::now(), expires } }
+    pub(crate) fn new(
+        role: AdminRole,
+        domain: Option<String>,
+        expires: Option<u64>,
+        domains: &DomainTable,
+    ) -> Self {
+        let domain_generation = domain.as_deref().map(|domain| domains.generation(domain));
+        Self {
+            v: VERSION,
+            role,
+            scope: RoleScope { domain, since: AdminContext::now(), domain_generation, expires },
+        }
     }
 
     /// True if it expires no earlier than `other`, or never.
@@ -72,21 +83,16 @@ impl AdminContext {
         grant_validity.ok_or_else(|| ControlError::unavailable("the store did not respond; try again"))
     }
 
-    /// True if a grant that an account got at `issued_at` is still valid, such as a login to a page.
-    pub(crate) async fn is_grant_valid(&self, jid: &BareJid, issued_at: u64) -> OperationResult<bool> {
-        Ok(self.require_served(jid.domain()).is_ok()
-            && self.permits(jid).await?.is_valid(issued_at)
-            && self.account_created_at(jid).await? <= issued_at)
-    }
-
-    /// When an account was created, in milliseconds since 1970 UTC. 0 if that is not on record.
-    pub(crate) async fn account_created_at(&self, jid: &BareJid) -> OperationResult<u64> {
-        let created = StoreQuery::Record { collection: collection::STATE, key: "created".into() };
-        let results = self.read(EntityKey::User(jid.clone()), vec![created]).await?;
-        let [QueryResult::Record(Some(created))] = &results[..] else { return Ok(0) };
-        Ok(decode::<serde_json::Value>("created", &created.value)
-            .and_then(|record| record.get("at")?.as_u64())
-            .unwrap_or(0))
+    /// The generation that a grant of an account must name to be valid. `None` if the account may not act.
+    pub(crate) async fn active_generation(
+        &self,
+        jid: &BareJid,
+    ) -> OperationResult<Option<AccountGeneration>> {
+        if self.require_served(jid.domain()).is_err() {
+            return Ok(None);
+        }
+        let GrantValidity { status, generation } = self.permits(jid).await?;
+        Ok(status.check_active().is_ok().then_some(generation))
     }
 
     /// An account's current grant, if it is in effect and has the role and domain of `grant`.
@@ -139,21 +145,10 @@ impl AdminContext {
     /// # Errors
     /// The store has not responded.
     pub async fn caller_for_account(&self, jid: &BareJid) -> OperationResult<Option<Caller>> {
-        self.caller_for_account_since(jid, u64::MAX).await
-    }
-
-    /// An account as a caller, for a credential that was issued at `issued_at`. The credential must not be older than
-    /// the role or the generation.
-    pub(crate) async fn caller_for_account_since(
-        &self,
-        jid: &BareJid,
-        issued_at: u64,
-    ) -> OperationResult<Option<Caller>> {
         let Some(RoleGrant { role, scope, .. }) = self.role_grant(jid).await? else { return Ok(None) };
-        let is_valid = issued_at >= scope.since
-            && self.require_open(jid.domain()).is_ok()
-            && self.is_grant_valid(jid, issued_at).await?
-            && self.is_same_domain_since(scope.domain.as_deref(), scope.since);
+        let is_valid = self.require_open(jid.domain()).is_ok()
+            && self.active_generation(jid).await?.is_some()
+            && self.is_scope_served(scope.domain.as_deref());
         let caller = Caller::new(CallerIdentity::Account(jid.clone()), role, scope.domain);
         Ok(is_valid.then_some(Caller { expires: scope.expires, ..caller }))
     }

@@ -244,19 +244,18 @@ impl AdminContext {
     /// `None` if the store does not respond, which the operation itself reports. Also `None` for the rights of a
     /// removed domain, which a later tenant with the same name must not see.
     async fn resolve_audited_domain(&self, source: &AuditedDomain) -> Option<String> {
-        let (domain, granted_at) = match source {
+        let (is_removed, domain) = match source {
             AuditedDomain::Named(domain) => return Some(domain.clone()),
             AuditedDomain::HostOf(domain) => return self.host_of(domain),
             AuditedDomain::OfToken(id) => {
                 let token = self.token_with_id(id).await.ok().flatten()?;
-                (token.domain?, token.created)
+                (token.is_for_removed_domain(&self.hosts().domains), token.domain?)
             }
             AuditedDomain::OfRole(account) => {
                 let grant = self.stored_grant(account).await.ok().flatten()?;
-                (grant.scope.domain?, grant.scope.since)
+                (grant.scope.is_for_removed_domain(&self.hosts().domains), grant.scope.domain?)
             }
         };
-        let is_removed = self.is_domain_removed_since(Some(domain.as_str()), granted_at);
         (!is_removed).then_some(domain)
     }
 

@@ -54,18 +54,21 @@ impl AdminContext {
 
     async fn handle_proxy_request(self, request: Stanza) {
         let Some(account) = request.from().map(Jid::to_bare) else { return };
-        let access_ended = self.clone().wait_for_end_of_access(account, Self::now());
+        let access_ended = self.clone().wait_for_end_of_access(account);
         if let Some(response) = self.proxy.handle_request(&request, access_ended).await {
             self.administration.respond_to_call(response);
         }
     }
 
-    /// Resolves when a grant of an account is no longer valid. An outage of the store does not end it.
-    async fn wait_for_end_of_access(self, account: BareJid, issued_at: u64) {
+    /// Resolves when an account's current generation has ended, or it may not act. An outage of the store does not end it.
+    async fn wait_for_end_of_access(self, account: BareJid) {
+        let mut granted_in = self.active_generation(&account).await.ok().flatten();
         loop {
             tokio::time::sleep(TRANSFER_ACCESS_CHECK_INTERVAL).await;
-            if matches!(self.is_grant_valid(&account, issued_at).await, Ok(false)) {
-                return;
+            match self.active_generation(&account).await {
+                Ok(Some(current)) if *granted_in.get_or_insert(current) == current => {}
+                Ok(_) => return,
+                Err(_) => {}
             }
         }
     }

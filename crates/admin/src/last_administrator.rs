@@ -55,7 +55,7 @@ impl AdminContext {
 
     async fn is_server_administrator(&self, jid: &BareJid) -> OperationResult<bool> {
         let is_unlimited = self.role_grant(jid).await?.is_some_and(|grant| grant.is_unlimited());
-        Ok(is_unlimited && self.is_grant_valid(jid, u64::MAX).await?)
+        Ok(is_unlimited && self.active_generation(jid).await?.is_some())
     }
 
     /// Finds an administrator of the whole server among the accounts of one domain, or of all domains.

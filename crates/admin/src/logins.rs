@@ -11,6 +11,7 @@ use std::time::Instant;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use stentor_engine::CommandReply;
+use stentor_entity_core::account_model::status::AccountGeneration;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 
@@ -51,7 +52,40 @@ enum LoginPrincipal {
         /// matter.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reconfirmed: Option<u64>,
+        /// `None` in a login that 0.3.0 has stored.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        generation: Option<LoginGeneration>,
     },
+}
+
+/// The state of an account at a login. A change of `account` ends its logins, and any change those to the console.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct LoginGeneration {
+    account: AccountGeneration,
+    /// When its role was granted.
+    role: Option<u64>,
+    /// When its second factor was set up or removed.
+    second_factor: Option<u64>,
+}
+
+impl LoginPrincipal {
+    fn generation(&self) -> Option<LoginGeneration> {
+        match self {
+            Self::Account { generation, .. } => *generation,
+            Self::Token(_) | Self::Link(_) => None,
+        }
+    }
+
+    /// True if a login to the account page belongs to the current generation. One from 0.3.0 is judged by its time.
+    fn is_valid_for_owner(&self, issued_at: u64, current: AccountGeneration) -> bool {
+        self.generation().map_or(current.began_at() <= issued_at, |own| own.account == current)
+    }
+
+    /// True if a login to the console belongs to the current generation. One from 0.3.0 is judged by its time.
+    fn is_valid_for_console(&self, issued_at: u64, current: LoginGeneration) -> bool {
+        let began_at = Some(current.account.began_at()).max(current.role).max(current.second_factor);
+        self.generation().map_or(began_at <= Some(issued_at), |own| own == current)
+    }
 }
 
 /// An account whose password was right. A login that is made from it ends with that password, also if the password
@@ -84,11 +118,10 @@ impl AdminContext {
     ) -> OperationResult<String> {
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
-        let now = Self::now();
         let secret = format!("{ends}.{}", HEXLOWER.encode(&random));
         let name = record_name(kind, &secret).ok_or_else(ControlError::failed)?;
         let oldest = self.registry_records(kind, "", EXPIRED_LOGINS_BATCH_SIZE).await?;
-        let valid = format!("{kind} {now:020}");
+        let valid = format!("{kind} {:020}", self.expiry_time());
         let expired =
             oldest.iter().filter(|record| *record.key < *valid).map(|record| (record.key.to_string(), None));
         let value = serde_json::json!(LoginRecord { v: VERSION, holder: principal, address }).to_string();
@@ -118,6 +151,14 @@ impl AdminContext {
         Ok(state.and_then(|state| state.identity.reconfirmed))
     }
 
+    async fn login_generation(&self, jid: &BareJid) -> OperationResult<LoginGeneration> {
+        Ok(LoginGeneration {
+            account: self.permits(jid).await?.generation,
+            role: self.stored_grant(jid).await?.map(|grant| grant.scope.since),
+            second_factor: self.second_factor_changed_at(jid).await?,
+        })
+    }
+
     async fn caller_for_principal(
         &self,
         principal: &LoginPrincipal,
@@ -132,18 +173,19 @@ impl AdminContext {
                 Some(token) => Ok(self.caller_for_token(token)),
                 None => Ok(None),
             },
-            LoginPrincipal::Account { .. } => match self.principal_account(principal).await? {
-                Some(jid) if self.second_factor_changed_at(&jid).await? <= Some(issued_at) => {
-                    self.caller_for_account_since(&jid, issued_at).await
-                }
-                _ => Ok(None),
-            },
+            LoginPrincipal::Account { .. } => {
+                let Some(jid) = self.principal_account(principal).await? else { return Ok(None) };
+                // In this order, a login never gets the rights of a later role.
+                let Some(caller) = self.caller_for_account(&jid).await? else { return Ok(None) };
+                let current = self.login_generation(&jid).await?;
+                Ok(principal.is_valid_for_console(issued_at, current).then_some(caller))
+            }
         }
     }
 
     /// The holder's account, if it still has that credential, and its provider has admitted it without a break.
     async fn principal_account(&self, principal: &LoginPrincipal) -> OperationResult<Option<BareJid>> {
-        let LoginPrincipal::Account { jid, credential, reconfirmed } = principal else { return Ok(None) };
+        let LoginPrincipal::Account { jid, credential, reconfirmed, .. } = principal else { return Ok(None) };
         let Ok(jid) = BareJid::parse(jid) else { return Ok(None) };
         // A login is shorter than the time for which an outage of the provider is tolerated.
         let is_valid = self.credential_digest(&jid).await?.as_ref() == Some(credential)
@@ -169,9 +211,10 @@ impl AdminContext {
             // A login provider has created the account during the check.
             None => self.credential_digest(jid).await?.unwrap_or_default(),
         };
-        // Read last, since this very login may have changed it.
+        // Read last, since this very login may have changed them.
         let reconfirmed = self.reconfirmed_at(jid).await?;
-        let principal = LoginPrincipal::Account { jid: jid.to_string(), credential, reconfirmed };
+        let generation = Some(self.login_generation(jid).await?);
+        let principal = LoginPrincipal::Account { jid: jid.to_string(), credential, reconfirmed, generation };
         Ok(Some(PasswordProof { principal, at: Self::now() }))
     }
 
@@ -195,7 +238,8 @@ impl AdminContext {
         };
         let Some(jid) = self.principal_account(&holder).await? else { return Ok(None) };
         let issued_at = parse_expiry(secret).unwrap_or(0).saturating_sub(OWNER_LOGIN_TTL.as_millis() as u64);
-        let is_valid = self.is_grant_valid(&jid, issued_at).await?;
+        let current = self.active_generation(&jid).await?;
+        let is_valid = current.is_some_and(|current| holder.is_valid_for_owner(issued_at, current));
         Ok(is_valid.then_some((jid, address)))
     }
 
@@ -290,8 +334,12 @@ impl AdminContext {
     /// The login has expired or was logged out, or the store has not responded.
     pub async fn renew_login(&self, secret: &str, peer: IpAddr) -> OperationResult<String> {
         let principal = self.take_login(LOGIN, secret).await?;
-        let principal =
+        let mut principal =
             principal.ok_or_else(|| ControlError::forbidden("your login has ended; log in again"))?;
+        if let LoginPrincipal::Account { jid, generation: Some(generation), .. } = &mut principal {
+            let jid = BareJid::parse(jid).map_err(ControlError::internal)?;
+            generation.second_factor = self.second_factor_changed_at(&jid).await?;
+        }
         self.store_console_login(principal, Some(peer), Self::now()).await
     }
 
@@ -332,6 +380,32 @@ impl AdminContext {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn login_is_judged_by_its_generation_or_else_by_its_time() {
+        let account = AccountGeneration { created: 100, since: 500 };
+        let current = LoginGeneration { account, role: Some(600), second_factor: Some(700) };
+        let check = |generation: Option<LoginGeneration>, issued_at, expected: (bool, bool)| {
+            let stored = serde_json::json!({ "account": { "jid": "a@b", "credential": "", "generation": generation } });
+            let login: LoginPrincipal = serde_json::from_value(stored.clone()).unwrap();
+            let found = (
+                login.is_valid_for_owner(issued_at, account),
+                login.is_valid_for_console(issued_at, current),
+            );
+            assert_eq!(found, expected, "{stored} at {issued_at}");
+        };
+        check(Some(current), 0, (true, true));
+        check(Some(LoginGeneration { role: Some(599), ..current }), 900, (true, false));
+        check(Some(LoginGeneration { second_factor: None, ..current }), 900, (true, false));
+        for account in
+            [AccountGeneration { since: 800, ..account }, AccountGeneration { created: 99, ..account }]
+        {
+            check(Some(LoginGeneration { account, ..current }), 900, (false, false));
+        }
+        check(None, 499, (false, false));
+        check(None, 699, (true, false));
+        check(None, 700, (true, true));
+    }
 
     #[test]
     fn secret_names_a_record_until_it_ends() {

@@ -28,6 +28,9 @@ struct TotpSecret {
     secret: String,
     /// Milliseconds since 1970 UTC.
     since: u64,
+    /// When its account was created. A later account with the same name has no second factor. 0.3.0 does not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    account_created: Option<u64>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -42,6 +45,21 @@ struct TotpUsage {
     /// When the factor was removed. The record stays until the next one is set up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     removed_at: Option<u64>,
+}
+
+impl TotpUsage {
+    /// True during the pause after wrong codes. A pause that has yet to begin was imposed by a clock that was ahead, which
+    /// makes every code wrong. Members' clocks may differ by less than the shortest pause.
+    fn is_barred(&self, now: u64) -> bool {
+        let longest = pause_after(self.wrong).unwrap_or(0) + WRONG_CODE_DELAY.as_millis() as u64;
+        now < self.barred_until && self.barred_until - now <= longest
+    }
+}
+
+/// The milliseconds for which no code is checked after so many wrong ones in a row.
+fn pause_after(wrong: u32) -> Option<u64> {
+    let more = wrong.checked_sub(WRONG_CODES_MAX)?;
+    Some((WRONG_CODE_DELAY.as_millis() as u64) << more.min(10))
 }
 
 /// The names of an account's two registry records: the secret, and its last use.
@@ -89,7 +107,9 @@ impl AdminContext {
     async fn totp_secret(&self, jid: &BareJid) -> OperationResult<Option<TotpSecret>> {
         let [name, _] = record_names(jid);
         let Some(totp_secret) = self.registry_record::<TotpSecret>(&name).await? else { return Ok(None) };
-        Ok((self.account_created_at(jid).await? <= totp_secret.since).then_some(totp_secret))
+        let created = self.permits(jid).await?.generation.created;
+        let is_own = totp_secret.account_created.map_or(created <= totp_secret.since, |own| own == created);
+        Ok(is_own.then_some(totp_secret))
     }
 
     /// When an account has set up its second factor, if it has one.
@@ -120,8 +140,10 @@ impl AdminContext {
                 "this account has a second factor already; remove it before you set up another",
             ));
         }
+        let account_created = Some(self.permits(jid).await?.generation.created);
         let totp_secret =
-            serde_json::json!(TotpSecret { v: VERSION, secret: secret.to_owned(), since: Self::now() });
+            TotpSecret { v: VERSION, secret: secret.to_owned(), since: Self::now(), account_created };
+        let totp_secret = serde_json::json!(totp_secret);
         let values = [totp_secret, serde_json::json!(TotpUsage { v: VERSION, step, ..TotpUsage::default() })];
         let records = record_names(jid).into_iter().zip(values.map(|value| Some(value.to_string())));
         self.update_registry(RegistryRequest::Write(records.collect())).await.map(drop)
@@ -140,7 +162,7 @@ impl AdminContext {
         let [_, name] = record_names(jid);
         let now = Self::now();
         let last: TotpUsage = self.registry_record(&name).await?.unwrap_or_default();
-        if now < last.barred_until {
+        if last.is_barred(now) {
             let message =
                 format!("too many codes were wrong; try again after {}", Self::timestamp(last.barred_until));
             return Err(ControlError::too_many_requests(message));
@@ -148,8 +170,7 @@ impl AdminContext {
         let step = matching_step(&factor.secret, typed, now).filter(|step| *step > last.step);
         let is_valid = step.is_some() || self.use_recovery_code(jid, factor.since, typed).await?;
         let wrong = if is_valid { 0 } else { last.wrong.saturating_add(1) };
-        let pause = wrong.checked_sub(WRONG_CODES_MAX).map(|more| WRONG_CODE_DELAY * (1 << more.min(10)));
-        let barred_until = pause.map_or(0, |pause| now + pause.as_millis() as u64);
+        let barred_until = pause_after(wrong).map_or(0, |pause| now + pause);
         let step = step.unwrap_or(last.step);
         let next = serde_json::json!(TotpUsage { v: VERSION, step, wrong, barred_until, ..last });
         self.update_registry(RegistryRequest::Write(vec![(name, Some(next.to_string()))])).await?;
@@ -177,6 +198,14 @@ impl AdminContext {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pause_ends_when_the_clock_is_set_back() {
+        let at = 10_000_000;
+        let usage = TotpUsage { wrong: WRONG_CODES_MAX, barred_until: at + 60_000, ..TotpUsage::default() };
+        let barred = [at - 7_200_000, at - 1_000, at, at + 60_000].map(|now| usage.is_barred(now));
+        assert_eq!(barred, [false, true, true, false]);
+    }
 
     /// RFC 6238 appendix B has these with eight digits.
     #[test]

@@ -124,7 +124,7 @@ impl IdempotentRequest {
         };
         let query_result = context.read(self.entity.clone(), vec![query]).await?;
         let [QueryResult::Records(records)] = &query_result[..] else { return Ok(Vec::new()) };
-        Ok(expired(records, AdminContext::now()))
+        Ok(expired(records, context.expiry_time()))
     }
 
     pub(crate) async fn submit(

@@ -7,6 +7,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use stentor_engine::CommandReply;
+use stentor_entity_core::DomainTable;
 use stentor_entity_core::registry::RegistryRequest;
 use subtle::ConstantTimeEq;
 
@@ -30,6 +31,9 @@ pub struct ApiToken {
     pub domain: Option<String>,
     /// When it was created, in milliseconds since 1970 UTC.
     pub created: u64,
+    /// The [generation](DomainTable::generation) of its domain at that time. 0.3.0 does not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    domain_generation: Option<u64>,
     /// When it expires. `None` if it lasts until it is revoked.
     pub expires: Option<u64>,
     /// SHA-256 of the whole token.
@@ -44,15 +48,31 @@ impl ApiToken {
     ///
     /// # Errors
     /// The system has no random numbers.
-    pub fn new(name: String, role: AdminRole, domain: Option<String>) -> OperationResult<(Self, String)> {
+    pub fn new(
+        name: String,
+        role: AdminRole,
+        domain: Option<String>,
+        domains: &DomainTable,
+    ) -> OperationResult<(Self, String)> {
         let mut random = [0; ID_BYTES + 32];
         getrandom::fill(&mut random).map_err(ControlError::unexpected)?;
         let (id, rest) = random.split_at(ID_BYTES);
         let id = HEXLOWER.encode(id);
         let text = format!("{}{id}_{}", Self::PREFIX, HEXLOWER.encode(rest));
         let created = AdminContext::now();
+        let domain_generation = domain.as_deref().map(|domain| domains.generation(domain));
         let digest = digest(&text);
-        Ok((Self { v: VERSION, id, name, role, domain, created, expires: None, digest }, text))
+        Ok((
+            Self { v: VERSION, id, name, role, domain, created, domain_generation, expires: None, digest },
+            text,
+        ))
+    }
+
+    /// True if the token's domain was removed after the token was created.
+    pub(crate) fn is_for_removed_domain(&self, domains: &DomainTable) -> bool {
+        self.domain
+            .as_deref()
+            .is_some_and(|domain| domains.has_generation_ended(domain, self.domain_generation, self.created))
     }
 
     /// True if the token has expired.
@@ -84,7 +104,8 @@ impl AdminContext {
         let others = self.registry_records(&index(token.domain.as_deref()), "", TOKENS_MAX).await?;
         let decoded = others.iter().filter_map(|record| decode::<ApiToken>(&record.key, &record.value));
         let has_ended = |other: &ApiToken| {
-            other.is_expired() || self.is_domain_removed_since(other.domain.as_deref(), other.created)
+            other.expires.is_some_and(|expires| expires <= self.expiry_time())
+                || other.is_for_removed_domain(&self.hosts().domains)
         };
         let expired: Vec<_> = decoded.filter(has_ended).collect();
         if others.len() - expired.len() >= TOKENS_MAX {
@@ -135,8 +156,9 @@ impl AdminContext {
 
     /// The holder of a token. `None` if it has expired, or its domain was removed.
     pub fn caller_for_token(&self, token: ApiToken) -> Option<Caller> {
-        let is_valid =
-            !token.is_expired() && self.is_same_domain_since(token.domain.as_deref(), token.created);
+        let is_valid = !token.is_expired()
+            && self.is_scope_served(token.domain.as_deref())
+            && !token.is_for_removed_domain(&self.hosts().domains);
         let ApiToken { id, name, role, domain, expires, .. } = token;
         is_valid.then(|| Caller { expires, ..Caller::new(CallerIdentity::Token { id, name }, role, domain) })
     }

@@ -16,7 +16,7 @@ mod secret;
 mod text;
 
 pub use binary::read_binary;
-pub use clock::unix_time;
+pub use clock::{estimate_time, system_time, unix_time};
 pub use durable::{create_folder, sync_folder, sync_name, sync_tree};
 pub use pem::{PemError, certificates, normalize_pem, private_key, revocation_lists};
 pub use secret::{SecretLine, parse_secret_line, unquoted};

@@ -28,9 +28,9 @@ pub use public::{
     BucketError, ConnectionFactory, ConnectionPurpose, ExtraRoutes, HttpIo, InvitationBackend,
     InvitationDetails, OperatorBranding, PageLanguage, PageLayout, PasswordResetBackend,
     PasswordResetRequest, PublicHttpServer, PublicSite, RemovedAccountLookup, S3AccessKey, S3Bucket,
-    SignupRequest, SiteDomain, SiteDomainSource, UploadAdmin, UploadAdminError, UploadLocation, UploadQuota,
-    UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile, UsageRanking, check_bucket,
-    stored_file_name,
+    SignupRequest, SiteDomain, SiteDomainSource, UploadAdmin, UploadAdminError, UploadExpiryTime,
+    UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile,
+    UsageRanking, check_bucket, stored_file_name,
 };
 pub use server::PlainHttpServer;
 pub use source::{LocalFuture, OpsSource};

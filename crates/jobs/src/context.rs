@@ -9,6 +9,7 @@ use crate::block_lists::BlockListSources;
 use crate::bytestreams::BytestreamProxy;
 use crate::certificates::Keystore;
 use crate::domains::{CatalogSync, state_name};
+use crate::expiry_time::ExpiryTimeKeeper;
 use crate::job::JobStatuses;
 use crate::providers::ProviderRegistry;
 use crate::push::PushApps;
@@ -34,6 +35,8 @@ pub struct JobContext {
     pub push_apps: Arc<PushApps>,
     /// The proxy for file transfers.
     pub proxy: Arc<BytestreamProxy>,
+    /// Advances the time for expiry.
+    pub expiry_time_keeper: Arc<ExpiryTimeKeeper>,
     /// The state of each job.
     pub job_statuses: Arc<JobStatuses>,
 }
@@ -71,6 +74,11 @@ impl JobContext {
     /// Milliseconds since 1970 UTC.
     pub fn now() -> u64 {
         stentor_files::unix_time().as_millis() as u64
+    }
+
+    /// The [time](Hosts::expiry_time) by which stored data expires now.
+    pub fn expiry_time(&self) -> u64 {
+        self.hosts().expiry_time(Self::now())
     }
 
     /// Formats milliseconds since 1970 UTC as RFC 3339, to the second.

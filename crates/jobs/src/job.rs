@@ -90,6 +90,7 @@ impl JobContext {
     /// Runs all jobs, until the future is dropped. `upload_admin` are the uploads, if there are any.
     pub async fn run_jobs(self, upload_admin: Option<UploadAdmin>) {
         tokio::join!(
+            self.keep_expiry_time(),
             self.run_certificate_jobs(),
             self.run_domain_worker(),
             self.send_webhooks(),

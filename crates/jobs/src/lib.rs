@@ -13,6 +13,7 @@
 //!
 //! | folder | subject |
 //! |---|---|
+//! | `expiry_time/` | keeps the time by which all data expires from following a wrong clock (`docs/decisions/0054-clocks.md`) |
 //! | `domains/` | follows and changes the catalog of domains (`docs/decisions/0028-domains.md`) |
 //! | `certificates/` | follows and changes the stored certificates, and orders them by ACME (`docs/decisions/0032-certificates.md`) |
 //! | `providers/` | calls the login providers, and ends the sessions of users who are disabled there (`docs/decisions/0035-login-providers.md`) |
@@ -26,6 +27,7 @@ pub mod certificates;
 mod context;
 pub mod domains;
 mod error;
+mod expiry_time;
 pub mod groups;
 pub mod health;
 mod job;
@@ -43,4 +45,5 @@ pub mod webhooks;
 
 pub use context::JobContext;
 pub use error::{ControlError, ControlErrorKind, ControlResult, without_final_period};
+pub use expiry_time::ExpiryTimeKeeper;
 pub use job::{JobStatus, JobStatuses};

@@ -25,6 +25,26 @@ pub(crate) const GROUP_HEALTH_DOMAINS_MAX: usize = 100;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
 
+/// How often each member advances its time for expiry, and reads the stored one.
+pub(crate) const EXPIRY_TIME_INTERVAL: Duration = Duration::from_secs(15);
+
+/// How far expiry follows the clock without a new round. It covers several intervals, so a right clock is never limited.
+pub(crate) const EXPIRY_TIME_LEAD: Duration = Duration::from_secs(60);
+
+/// How far the stored time for expiry may be off before it is written again. An idle server writes this often.
+pub(crate) const EXPIRY_TIME_PRECISION: Duration = Duration::from_secs(600);
+
+/// How many times faster than real time expiry catches up with the clock. A month of downtime takes about 30 hours, and
+/// a clock that is a month ahead for a minute erases data that had 25 minutes left.
+pub(crate) const EXPIRY_CATCH_UP_PACE: u64 = 24;
+
+/// The longest gap at a start that counts as downtime. A longer one is more likely a wrong clock.
+pub(crate) const DOWNTIME_MAX: Duration = Duration::from_secs(45 * 24 * 3_600);
+
+/// The greatest leap of a running server's clock that needs no confirmation. It covers a wrong time zone, and a
+/// machine that was suspended for a night.
+pub(crate) const CLOCK_LEAP_MAX: Duration = Duration::from_secs(24 * 3_600);
+
 /// The time between two searches for deleted accounts whose time is over. A search without a result is one query.
 pub(crate) const TRASH_INTERVAL: Duration = Duration::from_secs(600);
 

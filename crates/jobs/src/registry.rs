@@ -84,9 +84,8 @@ impl JobContext {
         domain.is_some_and(|domain| self.hosts().domains.is_removed_since(domain, time))
     }
 
-    /// True if `domain` is served, and was not removed since the time at which rights for it were granted.
-    pub fn is_same_domain_since(&self, domain: Option<&str>, since: u64) -> bool {
-        let is_served = domain.is_none_or(|domain| self.hosts().domains.host(domain).is_some());
-        is_served && !self.is_domain_removed_since(domain, since)
+    /// True if the domain to which rights are limited is served. `None` stands for the whole server.
+    pub fn is_scope_served(&self, domain: Option<&str>) -> bool {
+        domain.is_none_or(|domain| self.hosts().domains.host(domain).is_some())
     }
 }

@@ -47,7 +47,7 @@ impl Job for RetentionJob<'_> {
 
 async fn search(runtime_handle: &RuntimeHandle) -> Result<(), StoreError> {
     let hosts = runtime_handle.hosts();
-    let today = u32::try_from(JobContext::now() / (24 * 3_600_000)).unwrap_or(u32::MAX);
+    let today = u32::try_from(hosts.expiry_time(JobContext::now()) / (24 * 3_600_000)).unwrap_or(u32::MAX);
     let has_limit =
         |profile: &HostProfile| profile.keep && matches!(profile.archive, ArchiveRetention::Days(_));
     for ServedDomain { host, profile, .. } in hosts.domains.hosts_with(has_limit) {

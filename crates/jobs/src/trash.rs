@@ -159,7 +159,7 @@ impl Job for TrashJob<'_> {
     /// An account that fails stays for the next round, and does not hold up the others.
     async fn run_round(&mut self) -> ControlResult<Duration> {
         let mut outcome = Ok(TRASH_INTERVAL);
-        let mut position = Some(format!("{:020}", JobContext::now()));
+        let mut position = Some(format!("{:020}", self.0.expiry_time()));
         while let Some(before) = position {
             let (due, next) =
                 self.0.trash_entries(None, Some(&before), CONCURRENT_TRASH_ERASURES_MAX).await?;

@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
 use stentor_cluster::wire::EventSource;
 use stentor_cluster::{SessionEnd, SessionEndReason};
@@ -114,7 +114,7 @@ pub(crate) fn with<R>(f: impl FnOnce(&mut LocalArbiter) -> R) -> Option<R> {
 /// The current time.
 pub fn now() -> Now {
     thread_local! { static START: std::time::Instant = std::time::Instant::now(); }
-    let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let unix = stentor_files::unix_time().as_millis();
     let monotonic = START.with(|start| start.elapsed().as_millis());
     Now { monotonic: monotonic as u64, unix: unix as u64 }
 }

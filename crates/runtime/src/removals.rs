@@ -4,7 +4,7 @@ use crate::late_handler::LateHandler;
 use crate::start::{RuntimeHandle, RuntimeShared};
 use stentor_engine::{EntityKey, Epoch, WriteSet};
 use stentor_entity_core::account_model::UploadCleanup;
-use stentor_entity_core::account_model::status::GrantValidity;
+use stentor_entity_core::account_model::status::{AccountStatus, GrantValidity};
 use stentor_store::CommitResult;
 use stentor_xmpp::BareJid;
 
@@ -45,6 +45,12 @@ impl RuntimeShared {
 }
 
 impl RuntimeHandle {
+    /// Reads from the store whether an account can be used. It loads no entity. `None` if the store has failed.
+    pub async fn account_status(&self, account: &BareJid) -> Option<AccountStatus> {
+        let rows = self.read(EntityKey::User(account.clone()), AccountStatus::queries()).await;
+        AccountStatus::read(&rows, self.hosts().is_closed(account.domain()))
+    }
+
     /// Reads from the store whether an account's grants are valid. It loads no entity. `None` if the store has failed.
     pub async fn permits(&self, account: &BareJid) -> Option<GrantValidity> {
         let rows = self.read(EntityKey::User(account.clone()), GrantValidity::queries()).await;

@@ -105,6 +105,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
                 .unwrap_or(0),
         ),
         block_lists: Arc::default(),
+        expiry_time_keeper: Arc::default(),
         job_statuses: Arc::default(),
         administration,
     };
@@ -117,6 +118,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     });
     let cluster = joined.map(|joined| joined.run(runtime.shared()));
     tokio::spawn(stentor_admin::upgrade::follow_format_level(runtime.handle(), cluster.clone()));
+    jobs.read_expiry_time().await;
     let services = services(&config, &runtime, &jobs, secret.clone())?;
     let federation = wiring::start_federation(&config, &runtime, &services.certificates, secret.dialback())?;
     let domains: Vec<_> = config.hosts.iter().map(|host| &*host.domain).collect();

@@ -5,9 +5,14 @@ use crate::backend::{StoreError, StoreReader};
 use crate::compression::decompress_row;
 use crate::export_format::{EndLine, ExportLine, StoreSecret, VERSIONS};
 use crate::export_throttle::ThrottledWriter;
+use crate::row::{OwnedRow, StoredRow};
 use crate::store::Store;
 use sha2::{Digest, Sha256};
 use std::io::{self, BufWriter, Write};
+
+/// The name of the registry's record with the time for expiry. It says when the server last ran, so an export leaves it
+/// out: after a restore, the age of the backup would look like a leap of the clock.
+pub const EXPIRY_TIME_RECORD: &str = "expiry-time";
 
 /// The result of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +75,9 @@ pub fn export(
         Ok(write_line(&mut out, &ExportLine::from(row))?)
     };
     reader.rows(&mut |mut row| {
+        if is_expiry_time(&row) {
+            return true;
+        }
         decompress_row(&mut row);
         failed = write(row).err();
         failed.is_none()
@@ -81,6 +89,10 @@ pub fn export(
     write_line(&mut out, &ExportLine::End(EndLine { rows, sha256 }))?;
     out.to.flush()?;
     Ok(ExportSummary { rows })
+}
+
+fn is_expiry_time(row: &OwnedRow) -> bool {
+    matches!(&row.row, StoredRow::Record { collection, key, .. } if &**collection == "registry" && &**key == EXPIRY_TIME_RECORD)
 }
 
 struct HashingWriter<W> {

@@ -27,6 +27,10 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 /// Bytes of a signature that are in a name: 192 bits.
 const NAME_BYTES: usize = 24;
 
+/// The bit of a slot's number which says that the bits below it are those of a generation. 0.3.0 has a small count there.
+const HAS_GENERATION: u64 = 1 << 31;
+const GENERATION_BITS: u64 = HAS_GENERATION - 1;
+
 /// The key that signs slots. All members of a cluster have the same.
 #[derive(Clone)]
 pub struct UploadSigningKey([u8; 32]);
@@ -54,11 +58,26 @@ pub struct UploadSlot {
     pub bytes: u64,
     /// When the slot was issued, in milliseconds since 1970.
     pub issued_at: u64,
-    /// Distinguishes slots that were issued to an account in the same millisecond.
+    /// Distinguishes slots that were issued to an account in the same millisecond, and names the account's generation.
     pub number: u64,
 }
 
 impl UploadSlot {
+    /// The number of a slot, from the low bits of the client's attachment, of a count of requests, and of the account's
+    /// generation. The generation has no field of its own, so that a member with 0.3.0 can check the signature.
+    #[must_use]
+    pub fn number(attachment: u64, count: u64, generation: Option<u64>) -> u64 {
+        let generation = generation.map_or(0, |generation| HAS_GENERATION | (generation & GENERATION_BITS));
+        (attachment << 48) | ((count & 0xffff) << 32) | generation
+    }
+
+    /// Whether the slot was issued in this generation of its account. `None` if it names no generation.
+    #[must_use]
+    pub fn is_of_generation(&self, generation: u64) -> Option<bool> {
+        let is_same = self.number & GENERATION_BITS == generation & GENERATION_BITS;
+        (self.number & HAS_GENERATION != 0).then_some(is_same)
+    }
+
     /// The file's name, which cannot be guessed: 32 letters, digits, `-` and `_`.
     #[must_use]
     pub fn name(&self, key: &UploadSigningKey) -> String {

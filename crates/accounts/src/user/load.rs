@@ -12,6 +12,7 @@ use stentor_engine::{
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::account_model::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
+use stentor_entity_core::account_model::status::GENERATION;
 use stentor_entity_core::account_model::{CREDENTIALS, DISABLED, DisabledRecord, SUSPENDED};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::delivery::{DedupKey, OutgoingMessage, SEEN, SENT};
@@ -124,6 +125,7 @@ impl User {
                     created: 0,
                     knows_services: false,
                     previous_removed: 0,
+                    generation_since: 0,
                 });
                 self.delivery.recover_tail(tail);
                 self.delivery.recover_unsettled(&log_records, !log.is_empty());
@@ -170,7 +172,12 @@ impl User {
                     let knows_services = field(&record.value, "services").is_some();
                     let previous_removed = field(&record.value, "previous").unwrap_or(0);
                     if let Some(account) = &mut self.account {
-                        *account = AccountMetadata { created, knows_services, previous_removed };
+                        *account = AccountMetadata { created, knows_services, previous_removed, ..*account };
+                    }
+                }
+                GENERATION => {
+                    if let Some(account) = &mut self.account {
+                        account.generation_since = field(&record.value, "since").unwrap_or(0);
                     }
                 }
                 DISABLED => self.disabled = Some(Box::new(DisabledRecord::recover(&record.value))),
@@ -227,7 +234,7 @@ impl User {
         for record in records {
             let field = |name| field(&record.value, name);
             match (StreamId::parse(&record.key), field("at")) {
-                (Some(stream), Some(at)) if at + ENDED_STREAM_TTL >= now.unix => {
+                (Some(stream), Some(at)) if at + ENDED_STREAM_TTL >= self.hosts.expiry_time(now.unix) => {
                     let handled = field("handled");
                     let by = field("by");
                     let recorded = handled.unwrap_or(0);

@@ -53,7 +53,8 @@ impl Operation for Grant {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let domain = limit(context, caller, self.domain)?;
         // Without the expiry, the holder of a token could keep its rights after the token has expired.
-        let mut grant = administrators::RoleGrant::new(self.role, domain, caller.expires);
+        let mut grant =
+            administrators::RoleGrant::new(self.role, domain, caller.expires, &context.hosts().domains);
         if stentor_xmpp::is_guest(&self.jid) {
             return Err(ControlError::refused("a guest cannot have a role; choose a registered account"));
         }
@@ -63,7 +64,7 @@ impl Operation for Grant {
             if current.lasts_as_long_as(&grant) {
                 return Done::OK;
             }
-            // A login ends if it is older than the role, so an extended role keeps its time.
+            // A login names its role by this time, so an extended role keeps it.
             grant.scope.since = current.scope.since;
         }
         let is_allowed = self.force || grant.is_unlimited();

@@ -72,7 +72,8 @@ impl Operation for Link {
             context.require_served(domain)?;
         }
         // Nobody learns the token's own secret, so the link is of no use for the API.
-        let (mut token, _) = ApiToken::new("console".to_owned(), self.role, domain)?;
+        let (mut token, _) =
+            ApiToken::new("console".to_owned(), self.role, domain, &context.hosts().domains)?;
         let milliseconds = u64::from(minutes) * 60_000;
         token.expires = Some(token.created + milliseconds + LOGIN_TTL.as_millis() as u64);
         context.store_token(&token).await?;

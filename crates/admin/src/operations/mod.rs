@@ -13,6 +13,7 @@ pub mod ban_list;
 pub mod bulk;
 pub mod certificates;
 pub mod chats;
+pub mod clock;
 pub mod cluster;
 pub mod components;
 pub mod console;
@@ -251,6 +252,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<backups::List>(),
     OperationEntry::new::<backups::Create>(),
     OperationEntry::new::<store::Check>(),
+    OperationEntry::new::<clock::ConfirmClock>(),
     OperationEntry::new::<server::Status>(),
     OperationEntry::new::<overview::Show>(),
     OperationEntry::new::<process::Settings>(),
@@ -288,6 +290,7 @@ pub static GROUPS: &[(&str, &str)] = &[
     ("webhook", "Show the state of the webhooks, and test them"),
     ("push", "List your own apps, register devices, and test their push notifications"),
     ("backups", "List the scheduled backups, and make one now"),
+    ("clock", "Confirm the time after the clock has leapt forward"),
     ("component", "Show the state of bridges and other components"),
     ("token", "Create, list and delete the tokens of the HTTP API"),
     ("admin", "Grant and revoke administrator roles"),

@@ -76,7 +76,8 @@ impl Operation for Create {
                 "a token must expire after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
-        let (mut token, text) = ApiToken::new(self.name, self.role, limit(context, caller, self.domain)?)?;
+        let domain = limit(context, caller, self.domain)?;
+        let (mut token, text) = ApiToken::new(self.name, self.role, domain, &context.hosts().domains)?;
         let wanted = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
         token.expires = wanted.into_iter().chain(caller.expires).min();
         context.store_token(&token).await?;
@@ -155,7 +156,7 @@ impl Operation for List {
             has_more = page.len() == CONTROL_PAGE_ENTRIES_MAX;
             for token in page {
                 after.clone_from(&token.id);
-                if !context.is_domain_removed_since(token.domain.as_deref(), token.created) {
+                if !token.is_for_removed_domain(&context.hosts().domains) {
                     tokens.push(token);
                 }
             }

@@ -193,7 +193,7 @@ async fn restorable_entry(
 ) -> OperationResult<Option<(BareJid, TrashEntry)>> {
     context.send_command(&account, EntityCommand::Describe).await?;
     let Some(deletion) = context.pending_deletion(&account).await? else { return Ok(None) };
-    if deletion.erase_at <= AdminContext::now() {
+    if deletion.erase_at <= context.expiry_time() {
         return Err(ControlError::conflict(format!("the time to restore {account} is over")));
     }
     let entry = context.trash_entry(&account, deletion.erase_at).await?;

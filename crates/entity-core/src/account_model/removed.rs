@@ -40,7 +40,7 @@ pub fn is_issued_before_removal(
 }
 
 /// A time in a record, in milliseconds since 1970 UTC.
-fn time_in(record: &StoredRecord, key: &str) -> Option<u64> {
+pub(super) fn time_in(record: &StoredRecord, key: &str) -> Option<u64> {
     stored::decode::<serde_json::Value>(&record.value)?.get(key)?.as_u64()
 }
 
@@ -77,12 +77,15 @@ impl UploadCleanup {
             [QueryResult::Record(Some(_)), QueryResult::Record(None), QueryResult::Record(None)] => {
                 Some(u64::MAX)
             }
-            // Somebody has the name again.
+            // Somebody has the name again. The new account may have been created while the clock was ahead.
             [
-                QueryResult::Record(Some(_)),
+                QueryResult::Record(Some(removed)),
                 QueryResult::Record(Some(_)),
                 QueryResult::Record(Some(created)),
-            ] => time_in(created, "at"),
+            ] => {
+                let removed_at = time_in(removed, "at").max(time_in(created, "previous"));
+                Some(time_in(created, "at")?.min(removed_at.unwrap_or(u64::MAX)))
+            }
             _ => None,
         }
     }

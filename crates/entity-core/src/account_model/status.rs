@@ -2,26 +2,50 @@
 //!
 //! A *grant* lets somebody act in the account's name without its password: a login to the console, an upload slot, an
 //! invitation, a device's token. Disabling, a new password and another person at the provider end the account's
-//! *generation*, and with it all earlier grants. So enabling the account again restores none of them.
+//! *generation*, and with it all earlier grants. So enabling the account again restores none of them. A grant names the
+//! generation in which it was issued. Only one from 0.3.0 does not, and is judged by its time.
 
 use super::disabled::DISABLED;
 use super::records::CREDENTIALS;
 use super::records::collection::{ACCOUNT, STATE};
-use crate::{DomainTable, stored};
+use super::removed::time_in;
+use crate::DomainTable;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{QueryResult, StoreQuery};
+use stentor_upload::UploadSlot;
 
-/// The record of [`AccountGeneration`] in the collection `state`.
+/// The name of the [`GenerationRecord`] in the collection `state`.
 pub const GENERATION: &str = "generation";
 
-/// When the account's generation began, in milliseconds since 1970 UTC. It is a time and not a counter, because grants
-/// already have a timestamp.
+/// The record that the end of a generation writes.
 #[derive(Serialize, Deserialize)]
-pub struct AccountGeneration {
+pub struct GenerationRecord {
     /// The version of the record's format.
     pub v: u8,
-    /// The time, in milliseconds since 1970 UTC.
+    /// [`AccountGeneration::since`] of the next generation.
     pub since: u64,
+}
+
+/// Names a generation of an account. Its parts are times, in milliseconds since 1970 UTC. But generations are compared
+/// for equality, so it does not matter if the clock was wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountGeneration {
+    /// When the account was created. 0 if that is not on record.
+    pub created: u64,
+    /// When its previous generation ended. 0 in the first one.
+    pub since: u64,
+}
+
+impl AccountGeneration {
+    /// When the generation began.
+    pub fn began_at(self) -> u64 {
+        self.created.max(self.since)
+    }
+
+    /// The generation as one number, for an upload slot.
+    pub fn number(self) -> u64 {
+        self.created.wrapping_add(self.since)
+    }
 }
 
 /// The store queries for the records that change when an account's generation ends, or its name gets a new account.
@@ -52,6 +76,18 @@ pub enum InactiveAccountError {
 }
 
 impl AccountStatus {
+    /// The store queries for the account's status.
+    pub fn queries() -> Vec<StoreQuery> {
+        let records = [(ACCOUNT, CREDENTIALS), (STATE, DISABLED)];
+        records.map(|(collection, key)| StoreQuery::Record { collection, key: key.into() }).to_vec()
+    }
+
+    /// Parses the query results. `None` if the store has failed.
+    pub fn read(query_result: &[QueryResult], is_closed: bool) -> Option<Self> {
+        let [QueryResult::Record(account), QueryResult::Record(disabled)] = query_result else { return None };
+        Some(Self { exists: account.is_some(), is_disabled: disabled.is_some(), is_closed })
+    }
+
     /// Checks that the account may log in, send and be woken.
     ///
     /// # Errors
@@ -72,6 +108,9 @@ pub struct RoleScope {
     pub domain: Option<String>,
     /// When the role was granted, in milliseconds since 1970 UTC.
     pub since: u64,
+    /// The [generation](DomainTable::generation) of the domain at that time. 0.3.0 does not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain_generation: Option<u64>,
     /// When the role ends, because the token that granted it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<u64>,
@@ -80,7 +119,9 @@ pub struct RoleScope {
 impl RoleScope {
     /// True if the role's domain was removed after the role was granted.
     pub fn is_for_removed_domain(&self, domains: &DomainTable) -> bool {
-        self.domain.as_deref().is_some_and(|domain| domains.is_removed_since(domain, self.since))
+        self.domain
+            .as_deref()
+            .is_some_and(|domain| domains.has_generation_ended(domain, self.domain_generation, self.since))
     }
 
     /// True if the role has expired at `now`, or its domain was removed. Its record stays, but the account then
@@ -123,31 +164,57 @@ pub fn check_self_removal(users_may_delete: bool, has_role: bool) -> Result<(), 
 pub struct GrantValidity {
     /// The account's status.
     pub status: AccountStatus,
-    since: u64,
+    /// Its current generation.
+    pub generation: AccountGeneration,
 }
 
 impl GrantValidity {
     /// The store queries for the account's status and generation.
     pub fn queries() -> Vec<StoreQuery> {
-        let records = [(ACCOUNT, CREDENTIALS), (STATE, DISABLED), (STATE, GENERATION)];
-        records.map(|(collection, key)| StoreQuery::Record { collection, key: key.into() }).to_vec()
+        AccountStatus::queries().into_iter().chain(generation_queries()).collect()
     }
 
     /// Parses the query results. `None` if the store has failed.
     pub fn read(query_result: &[QueryResult], is_closed: bool) -> Option<Self> {
-        let [QueryResult::Record(account), QueryResult::Record(disabled), QueryResult::Record(generation)] =
-            query_result
+        let [status @ .., QueryResult::Record(generation), QueryResult::Record(created)] = query_result
         else {
             return None;
         };
-        let generation =
-            generation.as_ref().and_then(|record| stored::decode::<AccountGeneration>(&record.value));
-        let status = AccountStatus { exists: account.is_some(), is_disabled: disabled.is_some(), is_closed };
-        Some(Self { status, since: generation.map_or(0, |generation| generation.since) })
+        let generation = AccountGeneration {
+            created: created.as_ref().and_then(|record| time_in(record, "at")).unwrap_or(0),
+            since: generation.as_ref().and_then(|record| time_in(record, "since")).unwrap_or(0),
+        };
+        Some(Self { status: AccountStatus::read(status, is_closed)?, generation })
     }
 
-    /// True if a grant that was issued at this time is still valid.
-    pub fn is_valid(self, granted_at: u64) -> bool {
-        self.status.check_active().is_ok() && granted_at >= self.since
+    /// True if an upload slot of the account is still valid.
+    pub fn is_slot_valid(self, slot: &UploadSlot) -> bool {
+        let is_current = slot.is_of_generation(self.generation.number());
+        self.status.check_active().is_ok() && is_current.unwrap_or(slot.issued_at >= self.generation.since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slot_is_judged_by_its_generation_or_else_by_its_time() {
+        let status = AccountStatus { exists: true, is_disabled: false, is_closed: false };
+        let current = AccountGeneration { created: 100, since: 500 };
+        let earlier = AccountGeneration { created: 100, since: 0 };
+        let namesake = AccountGeneration { created: 50, since: 500 };
+        for (generation, issued_at, expected) in [
+            (Some(current), 400, true),
+            (Some(earlier), 600, false),
+            (Some(namesake), 600, false),
+            (None, 600, true),
+            (None, 400, false),
+        ] {
+            let number = UploadSlot::number(u64::MAX, 1, generation.map(AccountGeneration::number));
+            let slot = UploadSlot { account: "a@b".into(), bytes: 1, issued_at, number };
+            let is_valid = GrantValidity { status, generation: current }.is_slot_valid(&slot);
+            assert_eq!(is_valid, expected, "{generation:?} at {issued_at}");
+        }
     }
 }

@@ -5,9 +5,7 @@
 use crate::ArchiveRetention;
 use crate::delivery::{ReliableDelivery, first_id_at};
 use crate::state::PendingQueries;
-use stentor_engine::{
-    CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
-};
+use stentor_engine::{CommandReply, Effects, LogId, LogRow, QueryResult, RequestId, StoreQuery, StoreWrite};
 
 /// Entries that are removed together.
 const BATCH_SIZE: u32 = 100;
@@ -44,10 +42,10 @@ enum RetentionPhase {
 }
 
 impl ArchiveRetention {
-    /// The first entry that is kept. `None` if all are kept.
-    pub fn oldest_retained(self, now: Now) -> Option<LogId> {
+    /// The first entry that is kept at an [expiry time](crate::Hosts::expiry_time). `None` if all are kept.
+    pub fn oldest_retained(self, expiry_time: u64) -> Option<LogId> {
         match self {
-            Self::Days(days) => Some(first_id_at(now.unix.saturating_sub(u64::from(days) * DAY))),
+            Self::Days(days) => Some(first_id_at(expiry_time.saturating_sub(u64::from(days) * DAY))),
             Self::Off | Self::Forever => None,
         }
     }

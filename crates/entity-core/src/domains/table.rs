@@ -168,11 +168,25 @@ impl DomainTable {
         before.filter(|before| record.state.is_closed() && !before.state.is_closed())
     }
 
-    /// True if a domain was removed at or after `time`, in milliseconds since 1970 UTC. Then a token, a role or an audit
+    /// True if a domain was removed at or after `time`, in milliseconds since 1970 UTC. Then an audit
     /// entry from that time belongs to the removed domain, even if the name is served again, as a stored domain or as a
     /// host of the configuration.
     pub fn is_removed_since(&self, domain: &str, time: u64) -> bool {
         self.removals.get(domain).is_some_and(|removed_at| time <= *removed_at)
+    }
+
+    /// A number that changes whenever the domain is removed. A token or a role for the domain stores it.
+    pub fn generation(&self, domain: &str) -> u64 {
+        self.removals.get(domain).copied().unwrap_or(0)
+    }
+
+    /// True if a domain was removed after rights for it were granted in this [generation](Self::generation). Rights
+    /// from 0.3.0 name none, and are judged by their time.
+    pub fn has_generation_ended(&self, domain: &str, generation: Option<u64>, granted_at: u64) -> bool {
+        match generation {
+            Some(generation) => generation != self.generation(domain),
+            None => self.is_removed_since(domain, granted_at),
+        }
     }
 
     /// Applies rules from the catalog.

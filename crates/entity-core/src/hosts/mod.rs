@@ -192,6 +192,8 @@ pub struct Hosts {
     pub subscribers: Arc<JidInterner>,
     /// The number of sessions that ad-hoc commands have begun.
     command_sessions: Arc<AtomicU64>,
+    /// The limit of [`Self::expiry_time`].
+    expiry_limit: Arc<AtomicU64>,
     /// Random bytes of this process. Entities make the secrets that they store from them.
     pub seed: [u8; 32],
     /// Settings for communication with other servers. `None` if there is none.
@@ -237,6 +239,7 @@ impl Hosts {
             caps_cache: Arc::default(),
             subscribers: Arc::default(),
             command_sessions: Arc::default(),
+            expiry_limit: Arc::new(AtomicU64::new(u64::MAX)),
             seed: [0; 32],
             federation: None,
             accepts_other_tenants: true,
@@ -246,7 +249,7 @@ impl Hosts {
 
     /// These settings, with the data of `before` that belongs to the process: its stored domains, its format level, its
     /// start time, its secrets, the known capabilities of clients, the addresses of subscribers, the space for uploads,
-    /// and the statistics of scripts.
+    /// the limit of expiry, and the statistics of scripts.
     pub fn inherit_from(self, before: &Self) -> Self {
         Self {
             scripts: self.scripts_reloaded_from(before),
@@ -255,11 +258,24 @@ impl Hosts {
             started: before.started,
             seed: before.seed,
             command_sessions: Arc::clone(&before.command_sessions),
+            expiry_limit: Arc::clone(&before.expiry_limit),
             caps_cache: Arc::clone(&before.caps_cache),
             subscribers: Arc::clone(&before.subscribers),
             upload_space: Arc::clone(&before.upload_space),
             ..self
         }
+    }
+
+    /// The time by which stored data expires, when the wall clock shows `unix`. Both are in milliseconds since 1970 UTC.
+    /// It stays behind after the clock has leapt forward (`docs/decisions/0054-clocks.md`). So all code that erases
+    /// something for its age asks here. A credential's validity follows the wall clock, which ends it no later.
+    pub fn expiry_time(&self, unix: u64) -> u64 {
+        unix.min(self.expiry_limit.load(Ordering::Relaxed))
+    }
+
+    /// Sets the greatest value of [`Self::expiry_time`], for the whole process.
+    pub fn limit_expiry_time(&self, limit: u64) {
+        self.expiry_limit.store(limit, Ordering::Relaxed);
     }
 
     /// The `sessionid` for the response to a command: that of the request, or one that was never used (XEP-0050 3.3).

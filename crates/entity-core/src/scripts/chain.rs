@@ -92,6 +92,8 @@ impl HookDecision {
 pub struct ScriptWriter<'a, 'b> {
     /// The time of the event.
     pub now: Now,
+    /// The [time](Hosts::expiry_time) by which values expire.
+    pub expiry_time: u64,
     /// The collection of the values.
     pub collection: Collection,
     /// The effects of the listener.
@@ -363,7 +365,8 @@ impl ScriptRunner {
     }
 
     fn take_expired(&mut self, is_timer: bool, to: &mut ScriptWriter<'_, '_>) -> Option<ScriptValue> {
-        let ended = self.first_to_expire(is_timer).filter(|value| value.until <= Some(to.now.unix))?.clone();
+        let time = if is_timer { to.now.unix } else { to.expiry_time };
+        let ended = self.first_to_expire(is_timer).filter(|value| value.until <= Some(time))?.clone();
         self.put(ScriptValue::new(&ended.script, &ended.name, is_timer, None, Value::Null), to);
         Some(ended)
     }

@@ -24,7 +24,8 @@ pub fn parse_message(
     strip_own(&mut stanza, owner);
     // A time in the future would put the ids of all later messages ahead.
     let at = if message.at == 0 { now.unix } else { message.at.min(now.unix) };
-    if message.is_archived && archive.oldest_retained(now).is_some_and(|oldest| first_id_at(at) < oldest) {
+    if message.is_archived && archive.oldest_retained(now.unix).is_some_and(|oldest| first_id_at(at) < oldest)
+    {
         notes.push("it is older than archive_days, so the server will soon delete it".to_owned());
     }
     if message.id.as_deref().is_some_and(|id| !aliases::is_valid(id)) {

@@ -157,7 +157,7 @@ impl WebhookQueue {
         match (self.state.orphaned_at, is_orphan) {
             (None, true) => self.state.orphaned_at = Some(now.unix),
             (Some(_), false) => self.state.orphaned_at = None,
-            (Some(since), true) if since.saturating_add(ORPHAN_TTL) <= now.unix => {
+            (Some(since), true) if since.saturating_add(ORPHAN_TTL) <= self.hosts.expiry_time(now.unix) => {
                 effects.write(StoreWrite::Erase);
                 self.state.removed = self.state.bytes;
                 self.state.orphaned_at = None;

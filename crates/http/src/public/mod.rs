@@ -26,8 +26,8 @@ pub use reset::{PasswordResetBackend, PasswordResetRequest};
 pub use site::{ExtraRoutes, PublicSite, SiteDomain, SiteDomainSource};
 pub use uploads::{
     AccessKeyReader, AccountFileUsage, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadAdmin,
-    UploadAdminError, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings, UploadSlotCheck,
-    UploadedFile, UsageRanking, check_bucket, stored_file_name,
+    UploadAdminError, UploadExpiryTime, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings,
+    UploadSlotCheck, UploadedFile, UsageRanking, check_bucket, stored_file_name,
 };
 
 use std::net::{IpAddr, SocketAddr};

@@ -109,7 +109,8 @@ impl ProviderRegistry {
         {
             [removed @ QueryResult::Record(_)] => {
                 let host = self.administration.hosts().get(jid.domain()).cloned();
-                Ok(is_name_reserved(Some(removed), host.as_deref(), JobContext::now()))
+                let expiry_time = self.administration.hosts().expiry_time(JobContext::now());
+                Ok(is_name_reserved(Some(removed), host.as_deref(), expiry_time))
             }
             _ => Err(no_response_error()),
         }

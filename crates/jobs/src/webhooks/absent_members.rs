@@ -24,9 +24,9 @@ pub(super) async fn remove_disabled_accounts(
     let accounts: Vec<BareJid> = accounts.filter(|jid| hosts.get(jid.domain()).is_some()).collect();
     let mut disabled = BTreeSet::new();
     for batch in accounts.chunks(READ_BATCH_SIZE) {
-        let results = join_all(batch.iter().map(|jid| runtime_handle.permits(jid))).await;
-        for (jid, permits) in batch.iter().zip(results) {
-            if permits?.status.check_active().is_err() {
+        let results = join_all(batch.iter().map(|jid| runtime_handle.account_status(jid))).await;
+        for (jid, status) in batch.iter().zip(results) {
+            if status?.check_active().is_err() {
                 disabled.insert(jid.as_str());
             }
         }

@@ -36,8 +36,8 @@ impl SessionServices {
         let owner = if is_guest(&account) {
             account.to_domain()
         } else {
-            let validity = self.runtime.permits(&account).await.ok_or_else(temporary_error)?;
-            validity.status.check_active().map_err(|_| StanzaCondition::NotAuthorized)?;
+            let status = self.runtime.account_status(&account).await.ok_or_else(temporary_error)?;
+            status.check_active().map_err(|_| StanzaCondition::NotAuthorized)?;
             account.clone()
         };
         if !self.has_login_hook(&account) {

@@ -43,7 +43,7 @@ impl ServiceNode {
     pub(super) fn expire(&mut self, now: Now, effects: &mut Effects) {
         self.drop_expired(now, effects);
         let Some(at) = self.next_expiry() else { return };
-        let left = at.saturating_sub(now.unix);
+        let left = at.saturating_sub(self.hosts.expiry_time(now.unix));
         if left <= WAKE_INTERVAL {
             effects.ensure_timer(left.max(TIMER_INTERVAL_MIN), timer::EXPIRE);
         }
@@ -74,7 +74,8 @@ impl ServiceNode {
     }
 
     fn drop_expired(&mut self, now: Now, effects: &mut Effects) {
-        while self.next_expiry().is_some_and(|at| at <= now.unix) {
+        let expiry_time = self.hosts.expiry_time(now.unix);
+        while self.next_expiry().is_some_and(|at| at <= expiry_time) {
             self.drop_oldest(effects);
         }
     }

@@ -75,6 +75,12 @@ fn split(key: &str) -> Option<(u64, &str)> {
 }
 
 impl NodeService {
+    /// Milliseconds until a run for this time. While expiry is behind the clock, it may catch up at any moment.
+    fn time_until_due(&self, now: Now, at: u64) -> u64 {
+        let by_expiry_time = at.saturating_sub(self.hosts.expiry_time(now.unix));
+        at.saturating_sub(now.unix).max(by_expiry_time.min(RUN_INTERVAL))
+    }
+
     /// Stores when a node wants to be woken.
     pub(super) fn change_due(&mut self, now: Now, node: &str, change: WakeTimeChange, effects: &mut Effects) {
         let before = change.before.map(|at| key(at, node));
@@ -87,7 +93,7 @@ impl NodeService {
             // The clock of a node that names the same time again is behind ours.
             let at = if change.before == change.after { at.max(now.unix + RUN_INTERVAL) } else { at };
             if self.expiry.schedule(at) && matches!(self.expiry.stage, WakeRunPhase::Idle) {
-                set_timer(at.saturating_sub(now.unix), effects);
+                set_timer(self.time_until_due(now, at), effects);
             }
         }
         if let WakeRunPhase::Waking { last, open } = &mut self.expiry.stage
@@ -116,7 +122,7 @@ impl NodeService {
         }
         self.expiry.stage = WakeRunPhase::Reading;
         effects.cancel_timer(timer::EXPIRY);
-        let end = key(now.unix + 1, "");
+        let end = key(self.hosts.expiry_time(now.unix) + 1, "");
         let queries = vec![
             query_between(DUE, after.unwrap_or_default(), &end, BATCH_SIZE),
             query_after(DUE, Some(&end), 1),
@@ -148,7 +154,7 @@ impl NodeService {
             self.expiry.schedule(at);
         }
         if let Some(next) = self.expiry.next {
-            set_timer(next.saturating_sub(now.unix), effects);
+            set_timer(self.time_until_due(now, next), effects);
         }
     }
 }

@@ -238,8 +238,9 @@ impl RemoteDomain {
     /// Refuses stanzas that have waited longer than their time to live.
     fn expire(&mut self, now: Now, from: &str, effects: &mut Effects) {
         let ttl = self.message_ttl();
+        let expiry_time = self.hosts.expiry_time(now.unix);
         let Some(link) = self.links.get_mut(from) else { return };
-        let is_expired = |queued_stanza: &QueuedStanza| queued_stanza.at.saturating_add(ttl) <= now.unix;
+        let is_expired = |queued_stanza: &QueuedStanza| queued_stanza.at.saturating_add(ttl) <= expiry_time;
         // Presence that old is dropped without an error.
         link.take_presence(is_expired);
         if !link.waiting.iter().any(is_expired) {

@@ -147,8 +147,9 @@ impl<'a> RoomScriptsView<'a> {
 
     fn runner_and_writer(&mut self) -> (&mut ScriptRunner, ScriptWriter<'_, 'a>) {
         let now = self.now;
+        let expiry_time = self.hosts().expiry_time(now.unix);
         let (state, out) = self.split();
-        (&mut state.0, ScriptWriter { now, collection: ROOM, out })
+        (&mut state.0, ScriptWriter { now, expiry_time, collection: ROOM, out })
     }
 
     /// Runs the scripts without storing their values or executing their actions.

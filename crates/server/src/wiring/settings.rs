@@ -53,6 +53,8 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
     hosts.domains.set_profiles(
         config.profiles.iter().map(|entry| (entry.name.as_str().into(), profile(&entry.settings))),
     );
+    // Nothing expires until the stored time for expiry has been read.
+    hosts.limit_expiry_time(0);
     hosts.is_clustered = config.cluster.is_some();
     hosts.injected_bugs = stentor_runtime::injected_bug();
     hosts.nodes = NodeLimits {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use stentor_admin::operations::server::UploadStatus;
 use stentor_config::Config;
 use stentor_http::{
-    AccessKeyReader, Metric, MetricKind, RemovedAccountLookup, UploadLocation, UploadSettings,
-    UploadSlotCheck,
+    AccessKeyReader, Metric, MetricKind, RemovedAccountLookup, UploadExpiryTime, UploadLocation,
+    UploadSettings, UploadSlotCheck,
 };
+use stentor_jobs::JobContext;
 use stentor_jobs::domains::last_removal;
 use stentor_runtime::RuntimeHandle;
 use stentor_upload::UploadSigningKey;
@@ -43,7 +44,14 @@ pub(crate) fn settings(
         space: Arc::clone(&runtime_handle.hosts().upload_space),
         removed: removed_accounts(runtime_handle.clone()),
         slots: slot_check(runtime_handle.clone()),
+        expiry_time: expiry_time(runtime_handle.clone()),
         read_key: config.s3.credentials_file.is_some().then_some(read_key),
+    }))
+}
+
+fn expiry_time(runtime_handle: RuntimeHandle) -> UploadExpiryTime {
+    UploadExpiryTime(Arc::new(move || {
+        Duration::from_millis(runtime_handle.hosts().expiry_time(JobContext::now()))
     }))
 }
 
@@ -62,15 +70,15 @@ fn removed_accounts(runtime_handle: RuntimeHandle) -> RemovedAccountLookup {
 /// Builds the check of upload slots. A slot may also belong to a component, which has no account. While the store
 /// is unavailable, slots stay valid.
 fn slot_check(runtime_handle: RuntimeHandle) -> UploadSlotCheck {
-    UploadSlotCheck(Arc::new(move |account, given| {
+    UploadSlotCheck(Arc::new(move |slot| {
         let runtime_handle = runtime_handle.clone();
-        let account = BareJid::parse(account);
+        let slot = slot.clone();
         Box::pin(async move {
-            let Ok(account) = account else { return true };
+            let Ok(account) = BareJid::parse(&slot.account) else { return true };
             runtime_handle
                 .permits(&account)
                 .await
-                .is_none_or(|permits| !permits.status.exists || permits.is_valid(given))
+                .is_none_or(|permits| !permits.status.exists || permits.is_slot_valid(&slot))
         })
     }))
 }

@@ -12,6 +12,7 @@ mod backups;
 mod bots;
 mod bucket;
 mod bytestreams;
+mod clocks;
 mod columns;
 mod concerns;
 mod console;

@@ -32,7 +32,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("push", &["entity-core", "files", "outbound"]),
     ("store", &["engine", "files", "outbound", "xmpp"]),
     ("mongodb", &["engine", "store"]),
-    ("runtime", &["auth", "cluster", "engine", "entity-core", "store", "xmpp"]),
+    ("runtime", &["auth", "cluster", "engine", "entity-core", "files", "store", "xmpp"]),
     ("net", &["auth", "engine", "outbound", "runtime", "stream", "xml", "xmpp"]),
     // It does not know the server's crates. Callers give it everything that it needs.
     ("http", &["files", "outbound", "transfer", "upload"]),

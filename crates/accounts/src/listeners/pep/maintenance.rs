@@ -34,8 +34,9 @@ impl PepView<'_> {
 
     fn is_maintenance_due(&self, now: Now) -> bool {
         let PepUsage { nodes, is_announced, expires, .. } = self.usage;
+        let is_due = |expires| expires <= self.hosts().expiry_time(now.unix);
         self.rights.as_ref().is_some_and(|rights| rights.needs_maintenance())
-            || nodes > 0 && (!is_announced || expires.is_some_and(|expires| expires <= now.unix))
+            || nodes > 0 && (!is_announced || expires.is_some_and(is_due))
     }
 
     /// Schedules maintenance for an item that expires at this time, in milliseconds since 1970 UTC.
@@ -74,12 +75,13 @@ impl PepView<'_> {
 
     /// Deletes the expired items of these nodes. `query_result` has the items of each. Subscribers are not notified.
     fn delete_expired(&mut self, nodes: Vec<(Box<str>, NodeRecord)>, query_result: Vec<QueryResult>) {
+        let expiry_time = self.hosts().expiry_time(self.now.unix);
         let mut next = Vec::new();
         for ((name, mut node), query_result) in nodes.into_iter().zip(query_result) {
             let before = node.bytes;
             let items = item::parse_items(&name, Some(query_result));
             let (expired, kept): (Vec<_>, Vec<_>) =
-                items.iter().partition(|(_, item)| node.config.has_expired(item, self.now.unix));
+                items.iter().partition(|(_, item)| node.config.has_expired(item, expiry_time));
             next.extend(
                 kept.iter().filter_map(|(_, item)| Some(item.at.saturating_add(node.config.expiry()?))).min(),
             );
@@ -109,7 +111,8 @@ pub(super) fn run_maintenance(account: &mut PepView<'_>, request: &IqRequest<'_>
     let next = |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
         let mut nodes = parse_nodes(query_result.into_iter().next());
         account.update_rights(&mut nodes);
-        if account.usage.expires.is_none_or(|expires| expires > request.now.unix) {
+        if account.usage.expires.is_none_or(|expires| expires > account.hosts().expiry_time(request.now.unix))
+        {
             return Ok(HandlerResponse::Deferred);
         }
         nodes.retain(|(_, node)| node.count > 0 && node.config.expiry().is_some());

@@ -55,7 +55,8 @@ impl AccountListener for AbuseReportListener {
             let query = report.to_command(&room);
             host.out.relay(EntityKey::Room(room), query);
         }
-        host.query(vec![reports::expired_query(EXPIRY_BATCH_SIZE, host.now.unix)], |host, rows| {
+        let expiry_time = host.hosts().expiry_time(host.now.unix);
+        host.query(vec![reports::expired_query(EXPIRY_BATCH_SIZE, expiry_time)], |host, rows| {
             _ = host.remove_reports(&rows)
         });
         FilterStep::CONSUMED

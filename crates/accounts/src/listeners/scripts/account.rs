@@ -260,8 +260,9 @@ impl<'a> AccountScriptsView<'a> {
 
     fn runner_and_writer(&mut self) -> (&mut ScriptRunner, ScriptWriter<'_, 'a>) {
         let now = self.now;
+        let expiry_time = self.hosts().expiry_time(now.unix);
         let (state, _, out) = self.split();
-        (&mut state.runner, ScriptWriter { now, collection: STATE, out })
+        (&mut state.runner, ScriptWriter { now, expiry_time, collection: STATE, out })
     }
 
     fn run(&mut self, invocation: HookInvocation<'_>) -> HookDecision {

@@ -6,7 +6,7 @@ use crate::user::{AccountFact, User};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, EntityKey, InjectedBugs, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{CLIENTS, STATE};
-use stentor_entity_core::account_model::status::{AccountGeneration, GENERATION};
+use stentor_entity_core::account_model::status::{GENERATION, GenerationRecord};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::invitations::GenerationEndNotice;
 use stentor_entity_core::state::stored;
@@ -82,11 +82,11 @@ impl User {
         if is_guest(&self.jid) {
             return;
         }
-        let generation = AccountGeneration { v: 1, since: now.unix };
-        effects.put(STATE, GENERATION, stored::encode(&generation));
-        let ids: Vec<String> =
-            self.list_preauth_tokens(now).entries.into_iter().map(|entry| entry.id).collect();
-        self.revoke_preauth_tokens(now, &ids, effects);
+        if let Some(account) = &mut self.account {
+            account.generation_since = now.unix;
+            effects.put(STATE, GENERATION, stored::encode(&GenerationRecord { v: 1, since: now.unix }));
+        }
+        self.revoke_all_preauth_tokens(effects);
         let host = self.jid.to_domain();
         let report = GenerationEndNotice {}.to_message(&self.jid, &host);
         self.delivery.post(now, EntityKey::User(host), report, effects);

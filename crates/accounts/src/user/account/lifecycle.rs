@@ -7,6 +7,7 @@ use bytes::Bytes;
 use stentor_engine::{CommandReply, Effects, Entity, EntityCommand, Now, RequestId, SessionInfo};
 use stentor_entity_core::account_model::CREDENTIALS;
 use stentor_entity_core::account_model::collection::{ACCOUNT, STATE};
+use stentor_entity_core::account_model::status::AccountGeneration;
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
 use stentor_entity_core::protocol::operators::DirectRequest;
@@ -23,6 +24,14 @@ pub(crate) struct AccountMetadata {
     pub knows_services: bool,
     /// When an earlier account with this name was removed, in milliseconds since 1970 UTC. Zero if there was none.
     pub previous_removed: u64,
+    /// [`AccountGeneration::since`] of its generation.
+    pub generation_since: u64,
+}
+
+impl AccountMetadata {
+    pub(crate) fn generation(&self) -> AccountGeneration {
+        AccountGeneration { created: self.created, since: self.generation_since }
+    }
 }
 
 impl User {
@@ -104,7 +113,12 @@ impl User {
         let previous =
             if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
         effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
-        self.account = Some(AccountMetadata { created: now.unix, knows_services: true, previous_removed });
+        self.account = Some(AccountMetadata {
+            created: now.unix,
+            knows_services: true,
+            previous_removed,
+            generation_since: 0,
+        });
         if previous_removed > 0 {
             self.revoke_other_sessions(effects);
         }

@@ -57,7 +57,7 @@ pub(super) fn trash(
 pub(super) fn restore(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     let Some(deletion) = user.pending_deletion() else { return Ok(HandlerResponse::Empty) };
     // The erasure may have begun.
-    if deletion.erase_at <= request.now.unix {
+    if deletion.erase_at <= user.hosts.expiry_time(request.now.unix) {
         let text = "the time to restore the account is over";
         return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
     }

@@ -164,7 +164,7 @@ fn decide(
             invitation.full_name = full_name.as_deref().map(Into::into);
             invitation.note = note.as_deref().map(Into::into);
             invitation.token = keeps_token.then(|| token.as_str().into());
-            create(now, &invitation, query_result, effects)?;
+            create(user, now, &invitation, query_result, effects)?;
         }
         InvitationRequest::UserInvite(UserInvite { token, ends, answer: response }) => {
             let contact = request.from.bare();
@@ -180,7 +180,13 @@ fn decide(
                 );
                 return Err(StanzaError::from(StanzaCondition::ResourceConstraint).with_text(text));
             }
-            create(now, &StoredInvitation::new(token, None, Some(contact), *ends), query_result, effects)?;
+            create(
+                user,
+                now,
+                &StoredInvitation::new(token, None, Some(contact), *ends),
+                query_result,
+                effects,
+            )?;
             return Ok(response.clone().map_or(HandlerResponse::Empty, HandlerResponse::Payload));
         }
         InvitationRequest::ClaimInvitation(payload) => {
@@ -225,6 +231,7 @@ fn is_reserved(
 }
 
 fn create(
+    user: &User,
     now: u64,
     invitation: &StoredInvitation,
     query_result: &[QueryResult],
@@ -234,8 +241,9 @@ fn create(
         return Err(StanzaError::new(StanzaCondition::Conflict)
             .with_text("this username is reserved by another invitation; choose a different one"));
     }
+    let expiry_time = user.hosts.expiry_time(now);
     for expired in
-        InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|expired| expired.ends <= now)
+        InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|expired| expired.ends <= expiry_time)
     {
         expired.remove(effects);
     }
@@ -251,7 +259,8 @@ fn claim(
     effects: &mut Effects,
 ) -> HandlerResult {
     let name = payload.name.as_deref();
-    let was_removed = is_name_reserved(query_result.get(2), user.host.as_deref(), now);
+    let was_removed =
+        is_name_reserved(query_result.get(2), user.host.as_deref(), user.hosts.expiry_time(now));
     if payload.token.is_none() {
         let is_taken = was_removed || is_reserved(now, name, query_result.get(1), None);
         return if is_taken { Err(StanzaCondition::Conflict.into()) } else { Ok(HandlerResponse::Empty) };
@@ -265,7 +274,7 @@ fn claim(
     {
         return Err(StanzaCondition::Conflict.into());
     }
-    if invitation.claimed.is_some_and(|claimed| now < claimed.saturating_add(CLAIM_TTL)) {
+    if invitation.claimed.is_some_and(|claimed| now.abs_diff(claimed) < CLAIM_TTL) {
         return Err(StanzaCondition::ResourceConstraint.into());
     }
     invitation.set_claimed(Some(now), effects);

@@ -58,7 +58,7 @@ pub(super) fn receive(user: &User, announcement: Announcement) -> HandlerResult 
             [QueryResult::Record(Some(record))] => stored::decode(&record.value).unwrap_or_default(),
             _ => ReceivedAnnouncements::default(),
         };
-        keys.retain(|(_, at)| at.saturating_add(KEY_TTL) > now.unix);
+        keys.retain(|(_, at)| at.saturating_add(KEY_TTL) > user.hosts.expiry_time(now.unix));
         if keys.iter().any(|(key, _)| *key == announcement.key) {
             return json_response(&AnnouncementOutcome::Repeated);
         }

@@ -73,8 +73,9 @@ impl User {
         ends: u64,
         effects: &mut Effects,
     ) -> StanzaResult {
+        let expiry_time = self.hosts.expiry_time(now.unix);
         let tokens = &mut self.preauth_tokens.tokens;
-        tokens.retain(|(_, ends)| *ends > now.unix);
+        tokens.retain(|(_, ends)| *ends > expiry_time);
         if tokens.len() >= TOKENS_MAX {
             return Err(limit::full("open invitations of an account", TOKENS_MAX));
         }
@@ -110,6 +111,14 @@ impl User {
             self.store_preauth_tokens(effects);
         }
         revoked
+    }
+
+    /// Forgets all tokens. One that seems to have expired would be valid again after the clock is set back.
+    pub(crate) fn revoke_all_preauth_tokens(&mut self, effects: &mut Effects) {
+        if !self.preauth_tokens.tokens.is_empty() {
+            self.preauth_tokens.tokens.clear();
+            self.store_preauth_tokens(effects);
+        }
     }
 
     fn store_preauth_tokens(&mut self, effects: &mut Effects) {

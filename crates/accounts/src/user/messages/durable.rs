@@ -97,7 +97,7 @@ impl User {
         if self.inbox.device_only().count() < max {
             return true;
         }
-        let is_old = |id: &LogId| id_timestamp(*id) + NOTIFICATION_TTL < now.unix;
+        let is_old = |id: &LogId| id_timestamp(*id) + NOTIFICATION_TTL < self.hosts.expiry_time(now.unix);
         let old: Vec<LogId> = self.inbox.device_only().filter(is_old).collect();
         self.drop_offline(now, DroppedKind::Notifications, &old, effects);
         self.inbox.device_only().count() < max

@@ -196,7 +196,7 @@ impl User {
     pub(crate) fn expire(&mut self, now: Now, request_id: RequestId, effects: &mut Effects) {
         let archive =
             self.host.as_ref().filter(|host| host.has_archive()).map_or(ArchiveRetention::Off, |h| h.archive);
-        match archive.oldest_retained(now) {
+        match archive.oldest_retained(self.hosts.expiry_time(now.unix)) {
             Some(oldest) if self.account.is_some() => {
                 self.delivery.begin_retention_check(oldest);
                 self.expiry.begin(

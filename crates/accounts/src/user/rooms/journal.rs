@@ -336,7 +336,9 @@ impl User {
                         journal.keep_last(kept, *stream, effects);
                     }
                 }
-                None if journal.is_claimed || journal.at + UNCLAIMED_TTL < now.unix => {
+                None if journal.is_claimed
+                    || journal.at + UNCLAIMED_TTL < self.hosts.expiry_time(now.unix) =>
+                {
                     journal.keep_last(0, *stream, effects);
                 }
                 None => {}

@@ -74,7 +74,9 @@ fn slot(user: &mut User, request: &IqRequest<'_>) -> HandlerResult {
     // The number is unique: the count starts again only with a new user, and so with new attachments. A component has
     // none. Bridges upload pictures for themselves, or in a user's name (XEP-0356).
     let attachment = user.client_of(request).map_or(0, |resource| resource.attachment);
-    let number = attachment << 32 | (user.pending_iqs.next_number() & u64::from(u32::MAX));
+    let account = if request.from.bare() == user.jid.as_str() { user.account.as_ref() } else { None };
+    let generation = account.map(|account| account.generation().number());
+    let number = UploadSlot::number(attachment, user.pending_iqs.next_number(), generation);
     let slot = UploadSlot {
         account: request.from.to_bare().as_str().to_owned(),
         bytes,

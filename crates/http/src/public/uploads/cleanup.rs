@@ -77,14 +77,15 @@ impl UploadManager {
         if is_full_scan_due {
             self.run_full_scan().await?;
         }
+        let expiry_time = (self.expiry_time.0)();
         for domain in self.quotas.domains() {
             self.expire(
                 &domain,
-                expiry_index::hour(unix_time().saturating_sub(self.quota(&domain).retention)),
+                expiry_index::hour(expiry_time.saturating_sub(self.quota(&domain).retention)),
             )
             .await?;
         }
-        self.storage.clean_up(is_full_scan_due).await
+        self.storage.clean_up(expiry_time, is_full_scan_due).await
     }
 
     /// Deletes the due files of the domain's accounts that have uploaded a file in the hour `last` or before.
@@ -154,11 +155,12 @@ impl UploadManager {
         let Some(UploadedFile { account, .. }) = files.first() else { return Vec::new() };
         let UploadQuota { retention, outlives_account, .. } = self.quota(account);
         let removed = if outlives_account { None } else { (self.removed.0)(account).await };
+        let expiry_time = (self.expiry_time.0)();
         let mut kept = Vec::new();
         for file in files {
             let is_gone = if removed >= Some(file.time) {
                 self.remove(file, ACCOUNT_IS_REMOVED).await
-            } else if unix_time().saturating_sub(file.time) > retention {
+            } else if expiry_time.saturating_sub(file.time) > retention {
                 self.remove(file, IS_TOO_OLD).await
             } else {
                 false

@@ -11,7 +11,7 @@ use actix_files::NamedFile;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use stentor_files::{create_folder, sync_folder, sync_name, unix_time};
+use stentor_files::{create_folder, sync_folder, sync_name, system_time, unix_time};
 use stentor_transfer::CHUNK_BYTES;
 use stentor_upload::UploadSpace;
 
@@ -175,9 +175,9 @@ impl UploadStorage for Arc<FolderStorage> {
         stream::once(parts).try_flatten().and_then(read).boxed_local()
     }
 
-    fn clean_up(&self, is_thorough: bool) -> StorageFuture<'_, ()> {
+    fn clean_up(&self, expiry_time: Duration, is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(blocking(self, move |folder| {
-            folder.remove_incomplete()?;
+            folder.remove_incomplete(expiry_time)?;
             if is_thorough {
                 folder.remove_empty_owners()?;
             }
@@ -222,6 +222,10 @@ impl FolderStorage {
 
     /// Publishes a complete file, unless another attempt was first. It is on disk when this returns.
     fn finish(&self, file: &UploadedFile, partial_file: &PartialFile) -> Result<(), UploadError> {
+        if system_time().is_none() {
+            // The system has dated the file 1970.
+            partial_file.content.set_modified(SystemTime::UNIX_EPOCH + unix_time())?;
+        }
         partial_file.content.sync_all()?;
         let owner = self.owner_path(&file.account);
         let path = self.file_path(&file.name)?;
@@ -239,11 +243,11 @@ impl FolderStorage {
     }
 
     /// Removes uploads that were never finished.
-    fn remove_incomplete(&self) -> io::Result<()> {
+    fn remove_incomplete(&self, expiry_time: Duration) -> io::Result<()> {
         let incoming = self.path.join("incoming");
         for file in files(&incoming)?
             .iter()
-            .filter(|file| unix_time().saturating_sub(file.time) > INCOMPLETE_UPLOAD_TTL)
+            .filter(|file| expiry_time.saturating_sub(file.time) > INCOMPLETE_UPLOAD_TTL)
         {
             ignoring(ErrorKind::NotFound, fs::remove_file(incoming.join(&file.name)))?;
         }

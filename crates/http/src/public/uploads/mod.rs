@@ -30,8 +30,8 @@ use tokio::sync::{Mutex, Notify, mpsc};
 pub use admin::{AccountFileUsage, UploadAdmin, UploadAdminError, UsageRanking};
 pub use s3::BucketError;
 pub use settings::{
-    AccessKeyReader, RemovedAccountLookup, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings,
-    UploadSlotCheck, check_bucket,
+    AccessKeyReader, RemovedAccountLookup, UploadExpiryTime, UploadLocation, UploadQuota, UploadQuotaSource,
+    UploadSettings, UploadSlotCheck, check_bucket,
 };
 pub use signing::{S3AccessKey, S3Bucket};
 pub(super) use storage::UploadError;
@@ -55,6 +55,7 @@ pub(super) struct UploadManager {
     quotas: Arc<dyn UploadQuotaSource>,
     removed: RemovedAccountLookup,
     slots: UploadSlotCheck,
+    expiry_time: UploadExpiryTime,
     space: Arc<UploadSpace>,
     usage: UsageTracker,
     /// The bytes that were stored since the last full scan began.
@@ -86,6 +87,7 @@ impl UploadManager {
             quotas: settings.domains,
             removed: settings.removed,
             slots: settings.slots,
+            expiry_time: settings.expiry_time,
             space,
             usage: UsageTracker::new(),
             added: Cell::default(),
@@ -111,7 +113,7 @@ impl UploadManager {
         file_name: &str,
         payload: web::Payload,
     ) -> Result<(), UploadError> {
-        let file = UploadedFile { account: slot.account, name, bytes: slot.bytes, time: unix_time() };
+        let file = UploadedFile { account: slot.account.clone(), name, bytes: slot.bytes, time: unix_time() };
         self.receive(&file, Box::pin(payload)).await?;
         self.record_new_file(&file);
         // This is checked last, because the account can be removed during the upload.
@@ -119,7 +121,7 @@ impl UploadManager {
             self.remove(&file, cleanup::ACCOUNT_IS_REMOVED).await;
             return Err(UploadError::AccountRemoved);
         }
-        if !(self.slots.0)(&file.account, slot.issued_at).await {
+        if !(self.slots.0)(&slot).await {
             self.remove(&file, "its upload slot was revoked").await;
             return Err(UploadError::SlotRevoked);
         }

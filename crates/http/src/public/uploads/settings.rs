@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use actix_web::rt::System;
-use stentor_upload::{UploadSigningKey, UploadSpace};
+use stentor_upload::{UploadSigningKey, UploadSlot, UploadSpace};
 
 use super::s3::S3Client;
 use super::{BucketError, S3AccessKey, S3Bucket, folder};
@@ -31,6 +31,8 @@ pub struct UploadSettings {
     pub removed: RemovedAccountLookup,
     /// Checks whether an upload slot is still valid.
     pub slots: UploadSlotCheck,
+    /// Tells the time by which files expire.
+    pub expiry_time: UploadExpiryTime,
     /// Reads the access key of a bucket again. A temporary key is replaced while the server runs.
     pub read_key: Option<AccessKeyReader>,
 }
@@ -48,11 +50,21 @@ impl fmt::Debug for RemovedAccountLookup {
     }
 }
 
-/// Checks whether the upload slot issued to a JID at a given time (milliseconds since 1970 UTC) is still valid.
+/// Returns the Unix time by which files expire. It stays behind a clock that has leapt forward.
+#[derive(Clone)]
+pub struct UploadExpiryTime(pub Arc<dyn Fn() -> Duration + Send + Sync>);
+
+impl fmt::Debug for UploadExpiryTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ExpiryTime")
+    }
+}
+
+/// Checks that an upload slot was not revoked.
 #[derive(Clone)]
 pub struct UploadSlotCheck(pub Arc<SlotCheckFn>);
 
-type SlotCheckFn = dyn Fn(&str, u64) -> LocalFuture<'static, bool> + Send + Sync;
+type SlotCheckFn = dyn Fn(&UploadSlot) -> LocalFuture<'static, bool> + Send + Sync;
 
 impl fmt::Debug for UploadSlotCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -69,7 +69,7 @@ pub(super) trait UploadStorage {
     fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>>;
 
     /// Removes the leftovers of uploads, but no stored files. With `is_thorough`, this may scan every account.
-    fn clean_up(&self, _is_thorough: bool) -> StorageFuture<'_, ()> {
+    fn clean_up(&self, _expiry_time: Duration, _is_thorough: bool) -> StorageFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 

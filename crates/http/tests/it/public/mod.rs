@@ -44,7 +44,8 @@ fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
         bytes_max: None,
         reserve_bytes: Some(0),
         space: Arc::default(),
-        slots: stentor_http::UploadSlotCheck(Arc::new(|_, _| Box::pin(async { true }))),
+        slots: stentor_http::UploadSlotCheck(Arc::new(|_| Box::pin(async { true }))),
+        expiry_time: stentor_http::UploadExpiryTime(Arc::new(stentor_files::unix_time)),
         removed: RemovedAccountLookup(Arc::new(|_| Box::pin(async { None }))),
         read_key: None,
     }

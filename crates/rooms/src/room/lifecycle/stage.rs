@@ -1,7 +1,6 @@
 //! The stages in the life of a room, and what remains of a destroyed one.
 
 use serde::{Deserialize, Serialize};
-use stentor_engine::Now;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::{BareJid, Jid, ns};
 
@@ -60,8 +59,8 @@ pub(crate) struct RoomTombstone {
 
 impl RoomTombstone {
     /// True if this person may create the room again.
-    pub(crate) fn allows_recreation(&self, now: Now, user: &BareJid) -> bool {
-        self.at.saturating_add(TOMBSTONE_TTL) <= now.unix
+    pub(crate) fn allows_recreation(&self, expiry_time: u64, user: &BareJid) -> bool {
+        self.at.saturating_add(TOMBSTONE_TTL) <= expiry_time
             || self.owners.iter().any(|owner| owner == user.as_str())
     }
 }

@@ -213,7 +213,7 @@ impl Room {
     pub(crate) fn expire(&mut self, now: Now, effects: &mut Effects) {
         let oldest = match self.archive_retention() {
             ArchiveRetention::Off => self.oldest_needed(),
-            archive => archive.oldest_retained(now),
+            archive => archive.oldest_retained(self.hosts.expiry_time(now.unix)),
         };
         match oldest {
             Some(oldest) if self.lifecycle.exists() => {
@@ -226,7 +226,7 @@ impl Room {
     /// Removes old entries because the store lists the room as due, and responds when that is done.
     pub(crate) fn expire_and_respond(&mut self, now: Now, request_id: RequestId, effects: &mut Effects) {
         if self.lifecycle.exists()
-            && let Some(oldest) = self.archive_retention().oldest_retained(now)
+            && let Some(oldest) = self.archive_retention().oldest_retained(self.hosts.expiry_time(now.unix))
         {
             self.delivery.begin_retention_check(oldest);
             self.expiry.begin(oldest, Some(request_id), (&mut self.queries, RoomQuery::Expired), effects);

@@ -361,7 +361,9 @@ impl Room {
     /// was destroyed lately, only its owners may (10.9).
     fn check_can_create(&self, now: Now, user: &BareJid) -> Result<(), StanzaError> {
         match &self.lifecycle {
-            RoomLifecycle::Destroyed(tombstone) if !tombstone.allows_recreation(now, user) => {
+            RoomLifecycle::Destroyed(tombstone)
+                if !tombstone.allows_recreation(self.hosts.expiry_time(now.unix), user) =>
+            {
                 let mut error = StanzaError::new(StanzaCondition::Gone);
                 if let Some(alternate) = &tombstone.alternate {
                     error = error.with_uri(format!("xmpp:{alternate}?join"));

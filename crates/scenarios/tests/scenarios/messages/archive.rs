@@ -368,6 +368,21 @@ fn delivered_message_expires_after_a_sleeping_stream_is_lost() {
     assert!(log.len() == 1 && log[0].contains("waiting"), "{log:?}");
 }
 
+/// Another member, whose clock is ahead, may send the command.
+#[test]
+fn archive_outlasts_a_leap_of_the_clock() {
+    let mut scenario = Scenario::archiving_for(1);
+    scenario.come_online(&[ALICE, BOB]);
+    scenario.sends(BOB, "<message to='alice@a.example' type='chat'><body>today</body></message>");
+    scenario.hosts().limit_expiry_time(scenario.now.unix);
+    scenario.advance_time(3 * 86_400);
+    scenario.command(ALICE, stentor_engine::EntityCommand::Expire);
+    assert_eq!(scenario.log(ALICE).len(), 1);
+    scenario.hosts().limit_expiry_time(u64::MAX);
+    scenario.command(ALICE, stentor_engine::EntityCommand::Expire);
+    assert_eq!(scenario.log(ALICE).len(), 0);
+}
+
 #[test]
 fn sleeping_account_has_no_timer() {
     const CAROL: &str = "carol@b.example";

@@ -2,7 +2,7 @@
 //! (XEP-0060 6.5.4, 7.1.5, 8.2, 16.4).
 
 use super::*;
-use stentor_engine::Collection;
+use stentor_engine::{Collection, EntityKey};
 
 /// The options with which Movim publishes a post.
 const POST: &[(&str, &str)] = &[
@@ -68,6 +68,24 @@ fn expired_items_of_an_account_are_deleted() {
     scenario.advance_time(50_000);
     scenario.connects(HAMLET);
     assert_eq!((ids(&reads(&mut scenario, home)).as_str(), stored(&scenario)), ("", 0));
+}
+
+#[test]
+fn items_outlast_a_leap_of_the_clock() {
+    let owners =
+        [EntityKey::Node(super::retention::node()), EntityKey::User(stentor_scenarios::bare(HOMES[1]))];
+    for (home, owner) in HOMES.into_iter().zip(owners) {
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[("max_items", "max"), ("item_expire", "3600")]);
+        publishes_at(&mut scenario, home, "a", "a", &[]);
+        scenario.hosts().limit_expiry_time(scenario.now.unix);
+        scenario.advance_time(2 * 3_600);
+        reads(&mut scenario, home);
+        assert_eq!(scenario.records_of(&owner, Collection("items")), 1);
+        scenario.hosts().limit_expiry_time(u64::MAX);
+        reads(&mut scenario, home);
+        assert_eq!(scenario.records_of(&owner, Collection("items")), 0);
+    }
 }
 
 #[test]

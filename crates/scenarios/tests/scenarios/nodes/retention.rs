@@ -6,7 +6,7 @@ use stentor_store::StoredRow;
 use stentor_xmpp::BareJid;
 
 /// The address of the node's entity.
-fn node() -> BareJid {
+pub(super) fn node() -> BareJid {
     stentor_scenarios::bare("princely_musings@pubsub.a.example")
 }
 

@@ -1,0 +1,285 @@
+//! The rules by which the time for expiry follows the wall clock. All times are in milliseconds since 1970 UTC. A wall
+//! clock of `None` was never set.
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{
+    CLOCK_LEAP_MAX, DOWNTIME_MAX, EXPIRY_CATCH_UP_PACE, EXPIRY_TIME_LEAD, EXPIRY_TIME_PRECISION,
+};
+use crate::registry::VERSION;
+
+const LEAP: u64 = CLOCK_LEAP_MAX.as_millis() as u64;
+const DOWNTIME: u64 = DOWNTIME_MAX.as_millis() as u64;
+const LEAD: u64 = EXPIRY_TIME_LEAD.as_millis() as u64;
+const PRECISION: u64 = EXPIRY_TIME_PRECISION.as_millis() as u64;
+
+/// The stored time for expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ExpiryTimeRecord {
+    v: u8,
+    time: u64,
+    /// The wall clock of the member that wrote the record, if it was plausible.
+    wall: Option<u64>,
+}
+
+impl ExpiryTimeRecord {
+    /// The record for a time that an operator has confirmed.
+    pub(super) fn confirmed(wall: u64) -> Self {
+        Self { v: VERSION, time: wall, wall: Some(wall) }
+    }
+}
+
+/// How the wall clock compares with the time for expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClockVerdict {
+    /// It agrees, or is ahead by so little that expiry catches up.
+    Plausible,
+    /// It is too far ahead. Expiry goes on from the time before the leap.
+    Leapt,
+    /// It is behind, or was never set.
+    Behind,
+}
+
+/// A time that passes with the monotonic clock, and approaches a plausible wall clock at a bounded pace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ExpiryClock {
+    time: u64,
+    /// The latest wall clock that is plausible.
+    plausible_until: u64,
+    /// The last reading of the wall clock.
+    wall: Option<u64>,
+    /// The record as it was last read.
+    stored: Option<ExpiryTimeRecord>,
+}
+
+impl ExpiryClock {
+    /// The clock of a process that starts. A new, upgraded or restored store has no record, so the wall clock is
+    /// trusted. `None` if there is neither.
+    pub(super) fn start(stored: Option<ExpiryTimeRecord>, wall: Option<u64>) -> Option<Self> {
+        let time = stored.map(|record| record.time).or(wall)?;
+        // Members that run may still be catching up.
+        let last_seen = stored.and_then(|record| record.wall).unwrap_or(time);
+        Some(Self { time, plausible_until: last_seen.saturating_add(DOWNTIME), wall: Some(time), stored })
+    }
+
+    pub(super) fn time(&self) -> u64 {
+        self.time
+    }
+
+    pub(super) fn verdict(&self) -> ClockVerdict {
+        match self.wall {
+            Some(wall) if wall > self.plausible_until => ClockVerdict::Leapt,
+            Some(wall) if wall + LEAD >= self.time => ClockVerdict::Plausible,
+            _ => ClockVerdict::Behind,
+        }
+    }
+
+    /// Lets `elapsed` milliseconds of the monotonic clock pass.
+    pub(super) fn advance(&mut self, elapsed: u64, wall: Option<u64>) {
+        self.time = self.time.saturating_add(elapsed);
+        self.plausible_until = self.plausible_until.saturating_add(elapsed);
+        self.wall = wall;
+        let step = elapsed * EXPIRY_CATCH_UP_PACE;
+        match (self.verdict(), wall) {
+            (ClockVerdict::Leapt, _) => {}
+            (ClockVerdict::Plausible, Some(wall)) => {
+                self.time = wall.min(self.time + step);
+                self.plausible_until = wall + LEAP;
+            }
+            _ => {
+                // A machine without a hardware clock learns only later for how long it was off.
+                self.plausible_until = self.plausible_until.max(self.time.saturating_add(DOWNTIME));
+                // The clock may be right now, and have been wrong when it was trusted.
+                if let Some(wall) = wall {
+                    self.time = wall.max(self.time.saturating_sub(step));
+                }
+            }
+        }
+    }
+
+    /// Handles the record that was just read. If it has changed, a running member has written it. That member's
+    /// progress counts here too, and its clock shows whether a gap at the start was really downtime.
+    pub(super) fn on_stored(&mut self, stored: Option<ExpiryTimeRecord>, wall: Option<u64>) {
+        let is_new = std::mem::replace(&mut self.stored, stored) != stored;
+        let (true, Some(record), Some(wall)) = (is_new, stored, wall) else { return };
+        self.time = self.time.max(record.time.min(wall));
+        if let Some(other) = record.wall {
+            self.plausible_until = other.saturating_add(LEAP);
+        }
+        self.plausible_until = self.plausible_until.max(self.time.saturating_add(LEAP));
+    }
+
+    /// Trusts the wall clock, because an operator says so.
+    pub(super) fn confirm(&mut self, wall: u64) {
+        self.time = wall;
+        self.plausible_until = wall + LEAP;
+    }
+
+    /// The record to write, if the stored one is outdated or comes from a clock that disagrees.
+    pub(super) fn record_to_store(&self) -> Option<ExpiryTimeRecord> {
+        let wall = if self.verdict() == ClockVerdict::Plausible { self.wall } else { None };
+        let is_current = self.stored.is_some_and(|stored| {
+            let agrees = stored.wall.zip(wall).is_none_or(|(other, own)| other.abs_diff(own) <= LEAP);
+            agrees && stored.time.abs_diff(self.time) <= PRECISION
+        });
+        (!is_current).then_some(ExpiryTimeRecord { v: VERSION, time: self.time, wall })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClockVerdict::{Behind, Leapt, Plausible};
+    use super::*;
+
+    const ROUND: u64 = 15_000;
+    const HOUR: u64 = 3_600_000;
+    const DAY: u64 = 24 * HOUR;
+    const YEAR: u64 = 365 * DAY;
+
+    /// Members with one store. Each has the error of its wall clock, or `None` if that is not set.
+    struct Site {
+        now: u64,
+        stored: Option<ExpiryTimeRecord>,
+        members: Vec<(ExpiryClock, Option<i64>)>,
+    }
+
+    fn ahead(error: u64) -> Option<i64> {
+        i64::try_from(error).ok()
+    }
+
+    impl Site {
+        /// A member that has run for an hour with a right clock.
+        fn running() -> Self {
+            let mut site = Self { now: 60 * YEAR, stored: None, members: Vec::new() };
+            site.start(Some(0));
+            site.run(HOUR);
+            site
+        }
+
+        fn start(&mut self, error: Option<i64>) {
+            let wall = error.map(|error| self.now.saturating_add_signed(error));
+            let mut clock = ExpiryClock::start(self.stored, wall).unwrap();
+            clock.advance(0, wall);
+            self.stored = clock.record_to_store().or(self.stored);
+            self.members.push((clock, error));
+        }
+
+        fn stay_off(&mut self, time: u64) {
+            self.members.clear();
+            self.now += time;
+        }
+
+        fn set_clock(&mut self, member: usize, error: Option<i64>) {
+            self.members[member].1 = error;
+        }
+
+        fn run(&mut self, time: u64) {
+            for _ in 0..time / ROUND {
+                self.now += ROUND;
+                for (clock, error) in &mut self.members {
+                    let wall = error.map(|error| self.now.saturating_add_signed(error));
+                    clock.advance(ROUND, wall);
+                    clock.on_stored(self.stored, wall);
+                    self.stored = clock.record_to_store().or(self.stored);
+                }
+            }
+        }
+
+        /// Checks a member's verdict, and that its time for expiry is the real time, give or take `tolerance`.
+        #[track_caller]
+        fn check(&self, member: usize, verdict: ClockVerdict, tolerance: u64) {
+            let (clock, _) = self.members[member];
+            assert_eq!(clock.verdict(), verdict);
+            assert!(clock.time().abs_diff(self.now) <= tolerance, "{clock:?} at {}", self.now);
+        }
+    }
+
+    #[test]
+    fn leap_at_a_start_waits_through_restarts_until_the_clock_is_right() {
+        let mut site = Site::running();
+        for _ in 0..2 {
+            site.stay_off(0);
+            site.start(ahead(5 * YEAR));
+            site.run(30 * DAY);
+            site.check(0, Leapt, HOUR);
+        }
+        site.set_clock(0, Some(0));
+        site.run(HOUR);
+        site.check(0, Plausible, 0);
+    }
+
+    #[test]
+    fn leap_of_a_running_server_waits_unless_it_is_small() {
+        for (leap, verdict, tolerance) in [(2 * DAY, Leapt, 0), (2 * HOUR, Plausible, 2 * HOUR)] {
+            let mut site = Site::running();
+            site.set_clock(0, ahead(leap));
+            site.run(DAY);
+            site.check(0, verdict, tolerance);
+            site.set_clock(0, Some(0));
+            site.run(HOUR);
+            site.check(0, Plausible, 0);
+        }
+    }
+
+    #[test]
+    fn month_of_downtime_is_caught_up_gradually() {
+        for first_clock in [Some(0), None, ahead(5 * YEAR)] {
+            let mut site = Site::running();
+            site.stay_off(31 * DAY);
+            site.start(first_clock);
+            site.run(ROUND);
+            site.set_clock(0, Some(0));
+            site.start(Some(0));
+            site.run(HOUR);
+            assert!(site.members[0].0.time() < site.now - 29 * DAY);
+            site.check(1, Plausible, 31 * DAY);
+            site.run(31 * HOUR);
+            site.check(0, Plausible, 0);
+            site.check(1, Plausible, 0);
+        }
+    }
+
+    #[test]
+    fn confirmation_reaches_the_members_that_agree() {
+        let mut site = Site::running();
+        site.stay_off(YEAR);
+        for error in [Some(0), Some(0), ahead(YEAR)] {
+            site.start(error);
+        }
+        site.run(HOUR);
+        site.check(1, Leapt, YEAR + HOUR);
+        site.members[0].0.confirm(site.now);
+        site.stored = Some(ExpiryTimeRecord::confirmed(site.now));
+        site.run(ROUND);
+        site.check(1, Plausible, 0);
+        site.check(2, Leapt, 0);
+    }
+
+    #[test]
+    fn member_that_joins_with_a_wrong_clock_waits_and_disturbs_nobody() {
+        for (error, verdict) in
+            [(ahead(20 * DAY), Leapt), (ahead(YEAR), Leapt), (ahead(YEAR).map(|year| -year), Behind)]
+        {
+            let mut site = Site::running();
+            site.start(error);
+            site.run(HOUR);
+            site.check(0, Plausible, 0);
+            site.check(1, verdict, if verdict == Leapt { HOUR / 2 } else { DAY });
+            site.set_clock(1, Some(0));
+            site.run(2 * HOUR);
+            site.check(1, Plausible, 0);
+        }
+    }
+
+    #[test]
+    fn time_from_a_wrong_first_start_returns_to_the_clock() {
+        let mut site = Site { now: 60 * YEAR, stored: None, members: Vec::new() };
+        site.start(ahead(20 * DAY));
+        site.set_clock(0, Some(0));
+        site.run(DAY);
+        site.check(0, Plausible, 0);
+        site.set_clock(0, ahead(20 * DAY));
+        site.run(HOUR);
+        site.check(0, Leapt, 0);
+    }
+}

@@ -1,0 +1,122 @@
+//! Keeps the limit of [`Hosts::expiry_time`](stentor_entity_core::Hosts::expiry_time). `clock.rs` has the rules.
+//!
+//! Each member has an [`ExpiryClock`]. One record of the registry carries the time across restarts and to the other
+//! members. It is read at every format level, since 0.3.0 ignores it.
+
+mod clock;
+
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use stentor_entity_core::registry::RegistryRequest;
+use stentor_store::EXPIRY_TIME_RECORD;
+
+use crate::health::{AlertSubject, HealthCheck, HealthScope};
+use crate::limits::{EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD};
+use crate::{ControlError, ControlResult, JobContext};
+use clock::{ClockVerdict, ExpiryClock, ExpiryTimeRecord};
+
+const ADVICE: &str = "If the clock is wrong, set it. If it is right, run `stentor clock confirm`";
+
+/// Reports a leap that waits for its confirmation.
+pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
+    scope: HealthScope::Process,
+    run: |context| {
+        let mut alerts = Vec::new();
+        if let Some(clock) = context.update_expiry_clock(|_, _| {})
+            && clock.verdict() == ClockVerdict::Leapt
+        {
+            alerts.push(AlertSubject::Job.warning(format!(
+                "The clock has leapt from {} to {}, so the expiry of files, messages and deleted accounts waits. {ADVICE}",
+                JobContext::timestamp(clock.time()),
+                JobContext::timestamp(JobContext::now()),
+            )));
+        }
+        Box::pin(std::future::ready(Ok(alerts)))
+    },
+};
+
+/// The state of a member's time for expiry.
+#[derive(Default)]
+pub struct ExpiryTimeKeeper {
+    /// The clock, and when it was last advanced. `None` until a time is known.
+    state: Mutex<Option<(ExpiryClock, Instant)>>,
+}
+
+fn wall_clock() -> Option<u64> {
+    stentor_files::system_time().map(|time| time.as_millis() as u64)
+}
+
+fn log_verdict(clock: &ExpiryClock) {
+    let expected = JobContext::timestamp(clock.time());
+    match clock.verdict() {
+        ClockVerdict::Plausible => tracing::info!("expiry follows the clock again"),
+        ClockVerdict::Leapt => {
+            tracing::warn!(expected, "the clock has leapt forward, so expiry waits. {ADVICE}")
+        }
+        ClockVerdict::Behind => tracing::warn!(expected, "the clock has gone back; check that it is right"),
+    }
+}
+
+impl JobContext {
+    /// Reads the stored time for expiry. Nothing expires before this has succeeded once. The jobs retry it.
+    pub async fn read_expiry_time(&self) {
+        let Ok(stored) = self.registry_record(EXPIRY_TIME_RECORD).await else { return };
+        {
+            let mut state = self.expiry_time_keeper.state.lock();
+            if state.is_none() {
+                *state = ExpiryClock::start(stored, wall_clock()).map(|clock| (clock, Instant::now()));
+            }
+        }
+        self.update_expiry_clock(|clock, wall| clock.on_stored(stored, wall));
+    }
+
+    /// Makes expiry follow this member's clock, at all members whose clocks agree with it.
+    ///
+    /// # Errors
+    /// The clock was never set, or the store did not respond.
+    pub async fn confirm_clock(&self) -> ControlResult<()> {
+        let wall = wall_clock()
+            .ok_or_else(|| ControlError::refused("the server's clock is not set; set it first"))?;
+        self.store_expiry_time(ExpiryTimeRecord::confirmed(wall)).await?;
+        self.update_expiry_clock(|clock, _| clock.confirm(wall));
+        Ok(())
+    }
+
+    /// Advances the time for expiry, and keeps its record current. A failing store has an alert of its own.
+    pub(crate) async fn keep_expiry_time(&self) {
+        loop {
+            if let Some(record) =
+                self.update_expiry_clock(|_, _| {}).and_then(|clock| clock.record_to_store())
+            {
+                // The record stays outdated after a failure, so the next round writes it.
+                let _ = self.store_expiry_time(record).await;
+            }
+            tokio::time::sleep(EXPIRY_TIME_INTERVAL).await;
+            self.read_expiry_time().await;
+        }
+    }
+
+    async fn store_expiry_time(&self, record: ExpiryTimeRecord) -> ControlResult<()> {
+        let write = (EXPIRY_TIME_RECORD.to_owned(), Some(serde_json::json!(record).to_string()));
+        self.update_registry(RegistryRequest::Write(vec![write])).await.map(drop)
+    }
+
+    /// Advances the clock to this moment, applies `change`, and puts the result into effect. Returns a copy.
+    fn update_expiry_clock(&self, change: impl FnOnce(&mut ExpiryClock, Option<u64>)) -> Option<ExpiryClock> {
+        let mut state = self.expiry_time_keeper.state.lock();
+        let (clock, advanced_at) = state.as_mut()?;
+        let before = clock.verdict();
+        let wall = wall_clock();
+        let elapsed = advanced_at.elapsed().as_millis() as u64;
+        *advanced_at += Duration::from_millis(elapsed);
+        clock.advance(elapsed, wall);
+        change(clock, wall);
+        self.hosts().limit_expiry_time(clock.time().saturating_add(EXPIRY_TIME_LEAD.as_millis() as u64));
+        stentor_files::estimate_time(Duration::from_millis(clock.time()));
+        if clock.verdict() != before {
+            log_verdict(clock);
+        }
+        Some(*clock)
+    }
+}

@@ -1,0 +1,180 @@
+//! A server whose clock is wrong erases nothing, and locks nobody out once the clock is right again.
+
+use std::fs;
+
+use serde_json::Value;
+use stentor_testkit::checked::{CheckedServer, PASSWORD, address, wait_for, web};
+use stentor_testkit::client::TestClient;
+use tempfile::TempDir;
+
+use crate::account::AccountBrowser;
+use crate::console_client::{ConsoleFixture, JULIET, encoded, exchange};
+use crate::domains::{self, assert_succeeds, change_file, stop};
+
+const YEAR: i32 = 365;
+
+/// The wall clock of a server, which libfaketime reads from a file.
+struct FakeClock(TempDir);
+
+impl FakeClock {
+    /// Starts a server with a right clock.
+    fn start_server() -> (Self, ConsoleFixture) {
+        let clock = Self(tempfile::tempdir().unwrap());
+        clock.set_days_ahead(0);
+        let console = ConsoleFixture::with(&[
+            ("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1"),
+            ("FAKETIME_TIMESTAMP_FILE", clock.0.path().join("clock").to_str().unwrap()),
+            ("FAKETIME_NO_CACHE", "1"),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+            ("NO_FAKE_STAT", "1"),
+            ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30"),
+            ("STENTOR__WEB__ACCOUNT", "true"),
+        ]);
+        (clock, console)
+    }
+
+    fn set_days_ahead(&self, days: i32) {
+        let next = self.0.path().join("next");
+        fs::write(&next, format!("{days:+}d\n")).unwrap();
+        fs::rename(next, self.0.path().join("clock")).unwrap();
+    }
+
+    /// Stops the server, sets the clock, and starts the server again.
+    fn restart(&self, server: CheckedServer, days_ahead: i32) -> CheckedServer {
+        assert_succeeds(&server, "stop");
+        self.set_days_ahead(days_ahead);
+        after_expiry(server.restart())
+    }
+}
+
+/// Waits until each job that erases has run once.
+fn after_expiry(server: CheckedServer) -> CheckedServer {
+    for name in ["retention", "trash", "uploads"] {
+        let has_run = |job: &Value| job["name"] == name && job["ended"].is_string();
+        wait_for(name, || {
+            server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().iter().any(has_run)
+        });
+    }
+    server
+}
+
+fn asks_for_confirmation(server: &CheckedServer) -> bool {
+    server.run_json(&["status"])["concerns"].to_string().contains("stentor clock confirm")
+}
+
+/// Stores a file, a message and a deleted account, which expire within a year. Returns the path of the file.
+fn store_data(server: &CheckedServer) -> String {
+    change_file(server, |text| text.replacen("[[host]]\n", "[[host]]\narchive_days = 365\n", 1));
+    assert_succeeds(server, "reload");
+    server.ensure_account("tybalt@example.org");
+    assert_succeeds(server, "user trash tybalt@example.org");
+    let mut juliet = TestClient::online(server, address("clocks"), &format!("{JULIET}/a"));
+    juliet.send(&format!("<message type='chat' to='{JULIET}'><body>today</body></message>"));
+    juliet.read_until("today");
+    let file = web::upload(server, &mut juliet);
+    juliet.send("</stream:stream>");
+    juliet.read_until("</stream:stream>");
+    file
+}
+
+/// Whether the file, the message and the deleted account are still there.
+fn remaining(server: &CheckedServer, file: &str) -> [bool; 3] {
+    let archive = String::from_utf8(server.command(&["archive", "export", JULIET]).stdout).unwrap();
+    let has_account = server.command(&["user", "show", "tybalt@example.org"]).status.success();
+    [web::is_served(server, file), archive.contains("today"), has_account]
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn expiry_waits_after_a_leap_until_the_time_is_confirmed() {
+    let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+    let file = store_data(&server);
+    clock.set_days_ahead(2);
+    assert!(asks_for_confirmation(&server));
+    wait_for("the log has the advice", || server.log().concat().contains("stentor clock confirm"));
+    clock.set_days_ahead(0);
+    assert!(!asks_for_confirmation(&server));
+
+    let server = clock.restart(server, 5 * YEAR);
+    assert!(asks_for_confirmation(&server));
+    assert_eq!(remaining(&server, &file), [true; 3]);
+
+    // A month of downtime, after which expiry catches up gradually.
+    let server = clock.restart(server, 31);
+    assert!(!asks_for_confirmation(&server));
+    assert_eq!(remaining(&server, &file), [true; 3]);
+
+    let server = clock.restart(server, 5 * YEAR);
+    assert_succeeds(&server, "clock confirm");
+    assert!(!asks_for_confirmation(&server));
+    let server = clock.restart(server, 5 * YEAR);
+    assert_eq!(remaining(&server, &file), [false; 3]);
+    stop(server);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn data_from_a_clock_that_was_not_set_expires_no_earlier() {
+    let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+    let server = clock.restart(server, -25 * YEAR);
+    let file = store_data(&server);
+    let server = clock.restart(server, 0);
+    assert!(!asks_for_confirmation(&server));
+    assert_eq!(remaining(&server, &file), [true; 3]);
+    stop(server);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn old_backup_needs_no_confirmation() {
+    let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+    let backup = server.folder().join("backup.jsonl");
+    assert_succeeds(&server, &format!("backup {}", backup.display()));
+    clock.set_days_ahead(YEAR);
+    let server = server.kill_and_restore(&backup);
+    assert!(!asks_for_confirmation(&server));
+    stop(server);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn grants_and_revocations_hold_after_the_clock_is_set_back() {
+    let (clock, console) = FakeClock::start_server();
+    let server = &console.server;
+    let romeo = "romeo@example.org";
+    let log_in =
+        || console.log_in("/console/login", &format!("address={romeo}&password={}", encoded(PASSWORD)));
+    let accepts = |token: &str| {
+        let authorization = format!("Authorization: Bearer {token}\r\n");
+        exchange(console.address, "POST /api/v1/whoami", &authorization, "").status == 200
+    };
+    domains::add(server, "verona.example", "");
+    server.ensure_account(romeo);
+    console.run(&format!("user delete {romeo}"), "");
+
+    clock.set_days_ahead(1);
+    console.run(&format!("user create {romeo} --password {PASSWORD}"), "");
+    console.run(&format!("user passwd {romeo} --password {PASSWORD}"), "");
+    console.run(&format!("admin add {romeo} --role read"), "");
+    let early_login = log_in().unwrap();
+    let early_token = console.run("token create test --domain verona.example", "token");
+
+    clock.set_days_ahead(0);
+    assert!(log_in().is_some());
+    assert!(AccountBrowser::log_in(&console, romeo, PASSWORD).is_some());
+    let mut client = TestClient::bound(server, address("clocks"), &format!("{romeo}/a"));
+    let file = web::upload(server, &mut client);
+    assert!(web::is_served(server, &file));
+    drop(client);
+
+    assert!(console.is_logged_in(&early_login));
+    console.run(&format!("user disable {romeo}"), "");
+    console.run(&format!("user enable {romeo}"), "");
+    assert!(!console.is_logged_in(&early_login));
+
+    assert!(accepts(&early_token));
+    console.run("domain delete verona.example", "");
+    wait_for("the name is free", || server.command(&["domain", "add", "verona.example"]).status.success());
+    assert!(!accepts(&early_token));
+    stop(console.server);
+}
