@@ -90,6 +90,24 @@ fn check_reports_damage_and_backup_saves_the_rest() {
     assert_eq!(run_command(&["store", "check"]).0, Some(0));
 }
 
+/// Left alone, fjall would delete all rows for the lack of this file.
+#[test]
+fn missing_metadata_is_rebuilt_logged_and_reported() {
+    let folder = initialised();
+    let folder = folder.path();
+    let server = ServerProcess::start(folder);
+    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "secret"]).status.success());
+    drop(server);
+    fs::remove_file(folder.join("data/store/rows/keyspaces/1/current")).unwrap();
+
+    let mut server = ServerProcess::spawn(&mut stentor(folder, &["serve"]));
+    server.wait_for("metadata of the store is damaged or missing");
+    server.wait_for("ready");
+    assert!(run(folder, &["user", "show", "juliet@example.org"]).status.success());
+    let text = String::from_utf8(run(folder, &["store", "check"]).stdout).unwrap();
+    assert!(text.contains("keyspaces/1 was damaged") && text.contains("no row is lost"), "{text}");
+}
+
 #[test]
 fn check_reports_a_zeroed_end_of_the_journal_after_a_clean_stop() {
     let folder = initialised();
