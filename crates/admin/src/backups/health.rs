@@ -49,7 +49,8 @@ impl BackupStatus {
         let now = AdminContext::now();
         let last = state.last(now).map(|backup| &backup.manifest);
         let due = state.due_at(&config.backups, now);
-        let grace = if state.failure.is_some() { 0 } else { BACKUP_GRACE.as_millis() as u64 };
+        let failure = state.missing_disk.clone().or_else(|| state.failure.clone());
+        let grace = if failure.is_some() { 0 } else { BACKUP_GRACE.as_millis() as u64 };
         // The uploaded files of the last backup need no further space.
         let needed_bytes = last.map_or(0, |last| last.store_bytes);
         Some(Self {
@@ -58,7 +59,7 @@ impl BackupStatus {
             due: AdminContext::timestamp(due),
             is_overdue: now >= due + grace,
             is_running: context.backups.is_writing(),
-            failure: state.failure.clone(),
+            failure,
             free_bytes: state.available_bytes,
             is_disk_too_full: state.available_bytes.is_some_and(|available| available <= needed_bytes),
             has_damage: last.is_some_and(|last| last.has_damage),

@@ -3,8 +3,10 @@
 //! | name | content |
 //! |---|---|
 //! | `backup.json` | the [`BackupManifest`] |
-//! | `store` | the store, as `stentor backup` writes it |
+//! | `store` | the store, as `stentor backup` writes it, and from version 2 on compressed (`compression.rs`) |
 //! | `uploads.list`, `uploads/` | the uploaded files (`uploads.rs`) |
+//!
+//! A compressed `store` has no suffix, so that scripts which copy or restore that file keep working.
 
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -12,17 +14,20 @@ use std::io::{self, BufReader, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use stentor_store::RestoreError;
 
-use super::uploads;
+use super::{decompressed, uploads};
 use crate::limits::BACKUP_MANIFEST_BYTES_MAX;
 
 pub(super) const MANIFEST_FILE: &str = "backup.json";
 pub(super) const STORE_FILE: &str = "store";
-/// The version of the folder's layout.
-pub(super) const VERSION: u32 = 1;
+/// The version of the folder's layout that 0.3.0 can restore.
+pub(super) const PLAIN_VERSION: u32 = 1;
+pub(super) const COMPRESSED_VERSION: u32 = 2;
 
 /// The description of a complete backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub struct BackupManifest {
     /// The version of the folder's layout.
     pub v: u32,
@@ -67,7 +72,7 @@ impl BackupFolder {
         let reader = File::open(&file).map_err(error_at(&file))?.take(BACKUP_MANIFEST_BYTES_MAX);
         let value: serde_json::Value =
             serde_json::from_reader(BufReader::new(reader)).map_err(|error| damaged(&file, error))?;
-        if value.get("v").is_some_and(|version| version != VERSION) {
+        if value.get("v").is_some_and(|version| version != PLAIN_VERSION && version != COMPRESSED_VERSION) {
             return Err(io::Error::other(format!("{}: a later version of Stentor wrote it", path.display())));
         }
         let manifest = serde_json::from_value(value).map_err(|error| damaged(&file, error))?;
@@ -85,8 +90,11 @@ impl BackupFolder {
     /// A part is missing or damaged.
     pub fn verify(&self) -> io::Result<()> {
         let path = self.store_file();
-        let store = BufReader::new(File::open(&path).map_err(error_at(&path))?);
-        let summary = stentor_store::verify(store).map_err(io::Error::other).map_err(error_at(&path))?;
+        let store = File::open(&path).and_then(decompressed).map_err(error_at(&path))?;
+        let summary = stentor_store::verify(BufReader::new(store)).map_err(|error| match error {
+            RestoreError::NoExport => damaged(&path, "it does not begin like a backup"),
+            error => error_at(&path)(io::Error::other(error)),
+        })?;
         if summary.rows != self.manifest.rows {
             return Err(damaged(&path, "it belongs to another backup"));
         }

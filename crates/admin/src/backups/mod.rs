@@ -7,18 +7,25 @@
 //! # Guarantees
 //!
 //! - A backup gets its name only after it is on disk and was read again. It loses the name before it is deleted.
-//! - An old backup is deleted only after a newer one has got its name.
+//! - An old backup is deleted only after a newer one has got its name. One with a wrong date does not count
+//!   (`rotation.rs`).
 //! - Only backups with this server's id are listed and deleted. So an empty replacement server cannot push out the
 //!   backups from which it is about to be restored.
 //! - The free space is measured before each write (`space.rs`). No estimate is trusted.
+//! - Nothing is written below the mount point of a missing disk (`disk.rs`).
 
+mod compression;
+mod disk;
 mod health;
 mod manifest;
+mod rotation;
 mod schedule;
 mod space;
 mod uploads;
 mod writer;
 
+pub use compression::decompressed;
+pub use disk::missing_disk;
 pub use health::BackupStatus;
 pub(crate) use health::HEALTH;
 pub use manifest::{BackupFolder, BackupManifest};

@@ -7,14 +7,15 @@ use std::time::Instant;
 
 use data_encoding::HEXLOWER;
 use parking_lot::Mutex;
-use stentor_config::BackupsConfig;
+use stentor_config::{BackupsConfig, Config};
+use stentor_engine::FormatLevel;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::manifest::{self, BackupFolder};
-use super::space;
 use super::writer::BackupWriter;
+use super::{disk, space};
 use crate::limits::{BACKUP_POLL_INTERVAL, BACKUP_RETRY_DELAY};
 use crate::{AdminContext, ControlError, OperationResult, ServerPhase};
 
@@ -45,6 +46,8 @@ pub(super) struct BackupState {
     pub(super) available_bytes: Option<u64>,
     /// Why the last attempt failed.
     pub(super) failure: Option<String>,
+    /// The advice while the folder's disk is not mounted. No backup is attempted then.
+    pub(super) missing_disk: Option<String>,
 }
 
 impl BackupState {
@@ -102,17 +105,33 @@ impl BackupScheduler {
     }
 
     /// Reads the folder into the state, and returns its backups. This function blocks.
-    fn scan(&self, folder: &Path, reserve_bytes: u64) -> io::Result<Vec<BackupFolder>> {
-        let listed = manifest::list(folder, &self.server);
-        let available_bytes = space::available_bytes(folder, reserve_bytes);
+    fn scan(&self, folder: &Path, config: &Config) -> io::Result<Vec<BackupFolder>> {
+        disk::remember(folder, &config.data);
+        let missing_disk = disk::missing_disk(folder, &config.data);
+        let (listed, available_bytes) = match missing_disk {
+            Some(_) => (Ok(Vec::new()), None),
+            None => (
+                manifest::list(folder, &self.server),
+                space::available_bytes(folder, config.backups.reserve_bytes),
+            ),
+        };
         let mut state = self.state.lock();
         let before = state.take().filter(|state| state.folder == folder);
+        if let Some(error) = &missing_disk
+            && before.as_ref().is_none_or(|state| state.missing_disk.is_none())
+        {
+            tracing::error!(
+                error,
+                "the disk of the backups is missing; follow the advice in the error field"
+            );
+        }
         *state = Some(BackupState {
             folder: folder.to_owned(),
             since: before.as_ref().map_or_else(AdminContext::now, |state| state.since),
             backups: listed.as_ref().cloned().unwrap_or_default(),
             available_bytes,
             failure: before.and_then(|state| state.failure),
+            missing_disk,
         });
         listed
     }
@@ -127,7 +146,7 @@ impl AdminContext {
             return Ok(Vec::new());
         };
         let scheduler = Arc::clone(&self.backups);
-        let listed = spawn_blocking(move || scheduler.scan(&folder, config.backups.reserve_bytes)).await;
+        let listed = spawn_blocking(move || scheduler.scan(&folder, &config)).await;
         listed.map_err(ControlError::unexpected)?.map_err(|error| ControlError::refused(explain(&error)))
     }
 
@@ -137,7 +156,9 @@ impl AdminContext {
         let now = Self::now();
         let config = self.config();
         let state = self.backups.state.lock();
-        state.as_ref().is_some_and(|state| state.due_at(&config.backups, now) <= now)
+        state
+            .as_ref()
+            .is_some_and(|state| state.missing_disk.is_none() && state.due_at(&config.backups, now) <= now)
             && !self.backups.is_writing()
     }
 
@@ -160,10 +181,11 @@ impl AdminContext {
             folder: folder.to_owned(),
             server: self.backups.server.clone(),
             is_scheduled,
+            is_compressed: self.administration.level() >= FormatLevel::NEWEST,
         };
         let context = self.clone();
         let made = spawn_blocking(move || {
-            let made = context.write_backup(&writer, &config.backups);
+            let made = context.write_backup(&writer, &config);
             drop(writing);
             context.monitor.invalidate_alerts();
             made
@@ -172,16 +194,19 @@ impl AdminContext {
     }
 
     /// Writes a backup, and records the result. This function blocks.
-    fn write_backup(&self, writer: &BackupWriter, config: &BackupsConfig) -> Result<BackupFolder, String> {
+    fn write_backup(&self, writer: &BackupWriter, config: &Config) -> Result<BackupFolder, String> {
+        if let Some(advice) = disk::missing_disk(&writer.folder, &config.data) {
+            return Err(advice);
+        }
         let guard = |bytes| {
             if *self.phase.borrow() != ServerPhase::Running {
                 return Err(io::Error::other("the server is stopping"));
             }
-            space::require_space(&writer.folder, config.reserve_bytes, bytes)
+            space::require_space(&writer.folder, config.backups.reserve_bytes, bytes)
         };
         let made = match writer.write(&guard) {
             Err(error) => Err(format!("the backup failed: {}", explain(&error))),
-            Ok(backup) => match writer.delete_replaced(&backup, config.keep_count) {
+            Ok(backup) => match writer.delete_replaced(&backup, config.backups.keep_count) {
                 Err(error) => {
                     Err(format!("the backup was made, but an old one was not deleted: {}", explain(&error)))
                 }
@@ -189,7 +214,7 @@ impl AdminContext {
             },
         };
         // An error in reading the folder has already failed the backup.
-        let _ = self.backups.scan(&writer.folder, config.reserve_bytes);
+        let _ = self.backups.scan(&writer.folder, config);
         if let Some(state) = self.backups.state.lock().as_mut() {
             state.failure = made.as_ref().err().cloned();
         }
@@ -207,8 +232,13 @@ impl AdminContext {
 /// An error with the remedy, if the system's own words have none.
 fn explain(error: &io::Error) -> String {
     let remedy = match error.kind() {
-        ErrorKind::PermissionDenied => ". The server's user needs access to it",
-        ErrorKind::ReadOnlyFilesystem => ". If systemd runs the server, add the folder to ReadWritePaths",
+        ErrorKind::PermissionDenied => {
+            ". The server's user needs access to it; run `stentor check` for advice"
+        }
+        ErrorKind::ReadOnlyFilesystem => {
+            ". Check that its disk is mounted. If systemd runs the server, add the \
+             folder to ReadWritePaths and restart; `stentor check` prints the line"
+        }
         _ => "",
     };
     format!("{}{remedy}", stentor_jobs::without_final_period(error))

@@ -1,15 +1,18 @@
 //! Makes one backup, and deletes those that it replaces. Everything here blocks.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use stentor_files::{create_folder, sync_folder, sync_name};
-use stentor_store::{Store, StoreExportError};
+use stentor_store::{ExportSummary, Store, StoreExportError};
 
-use super::manifest::{self, BackupFolder, BackupManifest, MANIFEST_FILE, STORE_FILE, VERSION, error_at};
+use super::manifest::{
+    self, BackupFolder, BackupManifest, COMPRESSED_VERSION, MANIFEST_FILE, PLAIN_VERSION, STORE_FILE,
+    error_at,
+};
 use super::space::{GuardedFile, WriteGuard};
-use super::uploads;
+use super::{compression, rotation, uploads};
 use crate::AdminContext;
 
 /// The source and the destination of a backup.
@@ -22,6 +25,8 @@ pub(super) struct BackupWriter {
     /// The id of this server.
     pub(super) server: String,
     pub(super) is_scheduled: bool,
+    /// False while the operator can go back to a release that restores no compressed backup.
+    pub(super) is_compressed: bool,
 }
 
 impl BackupWriter {
@@ -38,7 +43,7 @@ impl BackupWriter {
         written
     }
 
-    /// Deletes the oldest backups, so that `keep_count` are left. `newest` stays, even if the clock was set back.
+    /// Deletes the backups that `newest` replaces.
     pub(super) fn delete_replaced(&self, newest: &BackupFolder, keep_count: u64) -> io::Result<()> {
         if newest.manifest.has_damage {
             // Only the older backups have the rows that were lost.
@@ -46,7 +51,7 @@ impl BackupWriter {
         }
         let mut older = manifest::list(&self.folder, &self.server)?;
         older.retain(|backup| backup.manifest.name != newest.manifest.name);
-        for backup in older.iter().skip(keep_count.saturating_sub(1) as usize) {
+        for backup in rotation::replaced(&older, newest.manifest.time, keep_count) {
             manifest::delete(backup, &self.draft())?;
         }
         Ok(())
@@ -63,17 +68,19 @@ impl BackupWriter {
         // Damaged blocks are set aside, so that all others can be read.
         let damage = self.store.repair().map_err(io::Error::other)?;
         let mut store_file = GuardedFile::create(&draft.join(STORE_FILE), guard)?;
-        let export = self.store.export(&mut store_file).map_err(|error| match error {
-            StoreExportError::Write(error) => error,
-            error => io::Error::other(error),
-        })?;
+        let export = if self.is_compressed {
+            compression::compress(&mut store_file, |to| self.export(to))?
+        } else {
+            self.export(&mut store_file)?
+        };
         let store_bytes = store_file.finish()?;
         // The files come second, so that each file to which a saved message links is saved too.
-        let previous = manifest::list(&self.folder, &self.server)?.into_iter().next();
-        let previous = previous.as_ref().map(|backup| backup.path.as_path());
+        let others = manifest::list(&self.folder, &self.server)?;
+        let previous = others.iter().find(|backup| backup.manifest.time <= time).or(others.first());
+        let previous = previous.map(|backup| backup.path.as_path());
         let saved = uploads::save(self.uploads.as_deref(), draft, previous, guard)?;
         let manifest = BackupManifest {
-            v: VERSION,
+            v: if self.is_compressed { COMPRESSED_VERSION } else { PLAIN_VERSION },
             server: self.server.clone(),
             name: self.unused_name(time),
             time,
@@ -92,6 +99,13 @@ impl BackupWriter {
         manifest_file.finish()?;
         sync_folder(draft)?;
         BackupFolder::open(draft)
+    }
+
+    fn export(&self, to: &mut dyn Write) -> io::Result<ExportSummary> {
+        self.store.export(to).map_err(|error| match error {
+            StoreExportError::Write(error) => error,
+            error => io::Error::other(error),
+        })
     }
 
     /// Gives a verified backup its name.
@@ -134,6 +148,7 @@ mod tests {
             folder: root.path().join("backups"),
             server: "a".to_owned(),
             is_scheduled: true,
+            is_compressed: true,
         };
         let first = writer.write(&|_| Ok(())).unwrap();
         fs::write(uploads.join("files/new"), vec![7; 200_000]).unwrap();

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_admin::ControlErrorKind;
+use stentor_admin::backups::decompressed;
 use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
@@ -61,9 +62,10 @@ fn require_empty_store(config: &Config, path: &Path) -> Result<(), CliError> {
         let has_files = config.store.path.read_dir().is_ok_and(|mut files| files.next().is_some());
         if has_files { Err(RestoreError::NotEmpty(config.store.path.clone())) } else { Ok(()) }
     } else {
-        let input = BufReader::new(File::open(path).map_err(|error| CliError::for_file(path, &error))?);
+        let input =
+            File::open(path).and_then(decompressed).map_err(|error| CliError::for_file(path, &error))?;
         let database = open_shared(config)?;
-        PreparedRestore::new(&*read_only_backend(&*database)?.reader(), input).map(drop)
+        PreparedRestore::new(&*read_only_backend(&*database)?.reader(), BufReader::new(input)).map(drop)
     };
     checked
         .map_err(|error| restore_failure(error, path, config.store.url.as_deref().unwrap_or_default(), None))
@@ -78,7 +80,8 @@ fn restore_store(config: &Config, path: &Path, output: &CliOutput) -> Result<(St
     let count = AtomicU64::new(0);
     let total = if path == Path::new("-") { None } else { path.metadata().ok().map(|file| file.len()) };
     let progress = ByteProgress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
-    let input = BufReader::new(TextReader::new(CountingIo(file, &count)));
+    let input = decompressed(CountingIo(file, &count)).map_err(|error| CliError::for_file(path, &error))?;
+    let input = BufReader::new(TextReader::new(input));
     let (location, imported) = match config.store.embedded() {
         Some(store) => {
             if let Some(parent) = config.store.path.parent() {

@@ -12,9 +12,11 @@ use stentor_testkit::client::TestClient;
 use stentor_testkit::database::{MEMBER, TestDatabase};
 use stentor_testkit::metrics::values;
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
+use stentor_testkit::tools::require;
 
 use crate::console_client::{ConsoleFixture, JULIET};
 use crate::domains::{assert_fails, assert_succeeds, change_file, stop};
+use crate::released::golden;
 
 const ROMEO: &str = "romeo@example.org";
 /// The tests must pass on a disk that has less free space than the default reserve.
@@ -47,9 +49,13 @@ fn back_up_now(server: &CheckedServer) -> PathBuf {
 
 /// Changes the description of a backup, so that it was made this many hours earlier.
 fn make_older(backup: &Path, hours: u64) {
+    change_time(backup, |time| time - hours * 3_600_000);
+}
+
+fn change_time(backup: &Path, change: impl FnOnce(u64) -> u64) {
     let file = backup.join("backup.json");
     let mut manifest: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-    manifest["time"] = (manifest["time"].as_u64().unwrap() - hours * 3_600_000).into();
+    manifest["time"] = change(manifest["time"].as_u64().unwrap()).into();
     fs::write(file, manifest.to_string()).unwrap();
 }
 
@@ -124,6 +130,114 @@ fn scheduled_backup_restores_people_messages_and_files_on_an_empty_server() {
     assert_restored(&server, &download);
     assert_eq!((uploaded(&server).mtime(), uploaded(&server).nlink()), (upload_time, 2));
     assert!(server.run_json(&["backups", "list"]).to_string().contains(backup.to_str().unwrap()));
+    stop(server);
+}
+
+#[test]
+fn backups_are_compressed_once_the_upgrade_is_finished_and_both_kinds_restore() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = CheckedServer::start(&[]).kill_and_unpack(&golden("49ead88/fjall.tar.gz"));
+    let accounts = printed(&server, "user list");
+    configure(&server, folder.path(), SMALL_RESERVE);
+    let plain = wait_for_backups(&server, 1).remove(0);
+    assert_succeeds(&server, "cluster upgrade finish");
+    let compressed = back_up_now(&server);
+    assert_eq!(wait_for_backups(&server, 2), [compressed.clone(), plain.clone()]);
+    let [before, after] = [&plain, &compressed].map(|backup| fs::read(backup.join("store")).unwrap());
+    assert!(before.starts_with(b"{\"stentor_export\":6}") && after.len() < before.len() / 2);
+    assert!(fs::read_to_string(plain.join("backup.json")).unwrap().contains("\"v\": 1,"));
+
+    let mut server = server;
+    for backup in [&plain, &compressed, &compressed.join("store")] {
+        server = server.kill_and_restore(backup);
+        assert_eq!(printed(&server, "user list"), accounts, "{}", backup.display());
+    }
+    stop(server);
+}
+
+#[test]
+#[ignore = "needs zstd"]
+fn zstd_opens_the_store_of_a_backup() {
+    require("zstd").expect("it is installed");
+    let folder = tempfile::tempdir().unwrap();
+    let server = CheckedServer::start(&[]);
+    server.ensure_account(JULIET);
+    configure(&server, folder.path(), SMALL_RESERVE);
+    let store = wait_for_backups(&server, 1).remove(0).join("store");
+    let plain = folder.path().join("plain");
+    assert!(
+        std::process::Command::new("zstd")
+            .arg("-d")
+            .arg(store)
+            .arg("-o")
+            .arg(&plain)
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert!(fs::read_to_string(&plain).unwrap().starts_with("{\"stentor_export\":"));
+    let server = server.kill_and_restore(&plain);
+    assert!(printed(&server, "user list").contains(JULIET));
+    stop(server);
+}
+
+#[test]
+fn backups_with_wrong_dates_neither_displace_good_ones_nor_stop_the_schedule() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = CheckedServer::start(&[]);
+    configure(&server, folder.path(), SMALL_RESERVE);
+    let good = wait_for_backups(&server, 1).remove(0);
+    let [ahead, behind] = [(); 2].map(|()| back_up_now(&server));
+    make_older(&good, 72);
+    change_time(&ahead, |time| time + 10 * 365 * 86_400_000);
+    change_time(&behind, |_| 20_000);
+    configure(&server, folder.path(), &format!("{SMALL_RESERVE}\nkeep_count = 2"));
+    let listed = wait_for_backups(&server, 4);
+    assert_eq!([&listed[0], &listed[2], &listed[3]], [&ahead, &good, &behind]);
+    let newest = back_up_now(&server);
+    assert_eq!(wait_for_backups(&server, 2), [newest, listed[1].clone()]);
+    stop(server);
+}
+
+/// A symbolic link to another file system stands for a mounted disk, and a folder in its place for the mount point.
+#[test]
+fn missing_disk_is_reported_and_nothing_is_written_below_its_mount_point() {
+    let folder = tempfile::tempdir().unwrap();
+    let device = |path: &Path| path.metadata().unwrap().dev();
+    let own_devices = [device(folder.path()), device(Path::new("/"))];
+    let Some(disk) =
+        tempfile::tempdir_in("/dev/shm").ok().filter(|disk| !own_devices.contains(&device(disk.path())))
+    else {
+        return println!("not applicable: there is no second file system");
+    };
+    let mount_point = folder.path().join("disk");
+    let mount = || std::os::unix::fs::symlink(disk.path(), &mount_point).unwrap();
+    mount();
+    let server = CheckedServer::start(&[]);
+    configure(&server, &mount_point.join("stentor"), SMALL_RESERVE);
+    let backups = wait_for_backups(&server, 1);
+
+    fs::remove_file(&mount_point).unwrap();
+    fs::create_dir(&mount_point).unwrap();
+    let server = server.kill_and_restart();
+    wait_for("the warning", || printed(&server, "status").contains("is not mounted"));
+    assert!(printed(&server, "check").contains("is not mounted"));
+    assert_fails(&server, "backups create", "is not mounted");
+    assert_eq!(values(server.http.unwrap())["stentor_backup_overdue"], 1.0);
+
+    fs::remove_dir(&mount_point).expect("it is empty");
+    mount();
+    assert_eq!(wait_for_backups(&server, 1), backups);
+    assert_eq!(server.run_json(&["backups", "list"])["status"]["failure"], Value::Null);
+
+    // The operator gives the disk up.
+    fs::remove_file(&mount_point).unwrap();
+    fs::remove_file(server.folder().join("data/backups-on-other-disk")).unwrap();
+    assert_succeeds(&server, "reload");
+    wait_for_backups(&server, 1);
+    let errors =
+        server.log().iter().filter(|line| line.contains("the disk of the backups is missing")).count();
+    assert_eq!(errors, 1);
     stop(server);
 }
 
@@ -253,6 +367,14 @@ fn restore_refuses_damage_and_accounts_but_replaces_an_unused_store() {
         assert_eq!(entries(&new.join("data")), data);
         fs::write(&path, whole).unwrap();
     }
+    let whole = fs::read(backup.join("store")).unwrap();
+    for (length, expected) in [(0, "damaged"), (whole.len() / 2, "truncated"), (whole.len() - 1, "truncated")]
+    {
+        fs::write(backup.join("store"), &whole[..length]).unwrap();
+        let (is_done, text) = restore();
+        assert!(!is_done && text.contains(expected) && text.contains("Nothing was restored"), "{text}");
+    }
+    fs::write(backup.join("store"), whole).unwrap();
     let (is_done, text) = restore();
     assert!(is_done && text.contains("had no accounts") && text.contains("1 uploaded file"), "{text}");
 
