@@ -146,6 +146,8 @@ rm -r /var/lib/stentor/{store,secret,uploads}
 bash -ex -c "$(fenced console backup.md "Restore a scheduled backup" | sed "s|^\$ ||; s|/var/backups/stentor/.*|$backup|")"
 chat catch-up
 
+. "$HERE/backup-disks.sh"
+
 step "cluster.md: the certificates of members"
 mkdir members && cd members
 bash -ex -c "$(fenced sh cluster.md | grep 'stentor cluster init')"

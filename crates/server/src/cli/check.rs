@@ -1,5 +1,6 @@
 //! `stentor check`
 
+mod backups;
 pub(super) mod calls;
 mod turn_client;
 
@@ -10,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliOutput, plural};
-use stentor_config::{Config, ListenerInfo, StoreEngine, settings_digest};
+use stentor_config::{Config, ConfigDiagnostics, ListenerInfo, StoreEngine, settings_digest};
 use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, pooler_problem};
 
 use super::source::ConfigSource;
@@ -20,7 +21,9 @@ use crate::wiring;
 pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
     let file = source.path()?;
     check_as_server_user(source, &file, output);
-    let loaded = source.check()?;
+    let mut loaded = source.check()?;
+    let warnings = loaded.warnings.list().iter().cloned().chain(backups::warning(&loaded.config, &file));
+    loaded.warnings = ConfigDiagnostics::new(&loaded.warnings.file, warnings.collect());
     let domains: Vec<_> = loaded.config.hosts.iter().map(|host| host.domain.clone()).collect();
     let member = loaded.config.cluster.as_ref();
     let digest = member.map(|_| format!("{:016x}", settings_digest(&loaded.config)));
