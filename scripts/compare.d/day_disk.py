@@ -4,9 +4,10 @@ import random
 from collections.abc import Callable
 from typing import Any
 
+import day_backup
 import history
 from client import Client
-from day_servers import Costs, Site, StentorClusterDay
+from day_servers import Costs, Site, StentorClusterDay, StentorDay
 from day_sizes import BATCH, DaySizes
 from servers import DOMAIN
 
@@ -56,4 +57,6 @@ def measure(site: Site, kind: Any, sizes: DaySizes) -> Costs:
             count = send_messages(server, sizes, children)
             before, after = after, size()
             costs[name] = (after - before) / count
-        return costs
+    if kind is StentorDay:
+        costs["backup"] = day_backup.measure([site], sizes, runs=1)[0]["backup"]
+    return costs

@@ -12,6 +12,8 @@ CLUSTERS = {"100,000 users": 100_000, "400,000 users": 400_000}
 MEMBERS = 3
 # What is kept in reserve. ASSUMED explains each.
 USED, SYSTEM_BYTES, DISK_RESERVE = 0.5, 128 << 20, 2
+# The default of backups.keep_count, and the backup that is being made.
+BACKUP_COPIES = 7 + 1
 # PostgreSQL's limit for one table.
 TABLE_BYTES_MAX = 32 * 2**40
 ARCHIVE_DAYS = {"30 days": 30, "a year": 365, "five years": 5 * 365}
@@ -22,6 +24,7 @@ ASSUMED = [
     ["memory for the operating system", f"{SYSTEM_BYTES >> 20} MiB"],
     ["minimum memory for Stentor", f"{CAP_BYTES >> 20} MiB"],
     ["disk, compared with the compacted data", f"{DISK_RESERVE} times"],
+    ["scheduled backups on the disk, with the one that is being made", f"{BACKUP_COPIES}"],
 ]
 
 Costs = dict[str, float]
@@ -51,6 +54,7 @@ def one_server(users: int, costs: Costs) -> dict[str, str]:
     return {
         "memory": memory(users, costs["memory_base"], costs), "cores": cores(users, costs["cpu"]),
         "disk for a year of messages": yearly_disk(users, costs),
+        "disk for their scheduled backups": size(users * 365 * costs["backup"] * BACKUP_COPIES),
     }
 
 
