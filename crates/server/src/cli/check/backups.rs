@@ -45,7 +45,7 @@ impl ServiceProperties {
         let is_hidden = is_in_home
             && (self.value("ProtectHome") == "yes" || self.value("ProtectHome") == "tmpfs" && !is_bound);
         let lines = if is_hidden {
-            format!("`ProtectHome=tmpfs` and `BindPaths=-{}`", target.display())
+            format!("`ProtectHome=read-only` and `ReadWritePaths=-{}`", target.display())
         } else if self.value("ProtectSystem") == "strict" && !is_writable {
             format!("`ReadWritePaths=-{}`", target.display())
         } else {
@@ -83,15 +83,15 @@ mod tests {
     #[test]
     fn folder_needs_the_lines_that_open_it() {
         let read_write = Some("`ReadWritePaths=-/disk/b`");
-        let bind = Some("`ProtectHome=tmpfs` and `BindPaths=-/home/b/c`");
+        let in_home = Some("`ProtectHome=read-only` and `ReadWritePaths=-/home/b/c`");
         for (folder, properties, expected) in [
             ("/data/backups", "ProtectHome=yes", None),
             ("/disk/b", "ReadWritePaths=-/var/backups/stentor", read_write),
             ("/disk/b", "ReadWritePaths=-/disk/bb /other/disk/b", read_write),
             ("/disk/b", "ReadWritePaths=-/var/backups/stentor -/disk/b", None),
             ("/disk/b", "ReadWritePaths=/disk/", None),
-            ("/home/b/c", "ProtectHome=yes\nReadWritePaths=-/home/b/c", bind),
-            ("/home/b/c", "ProtectHome=tmpfs\nReadWritePaths=-/home/b/c", bind),
+            ("/home/b/c", "ProtectHome=yes\nReadWritePaths=-/home/b/c", in_home),
+            ("/home/b/c", "ProtectHome=tmpfs\nReadWritePaths=-/home/b/c", in_home),
             ("/home/b/c", "ProtectHome=tmpfs\nBindPaths=-/home/b/c:/home/b/c:rbind", None),
             ("/home/b/c", "ProtectHome=read-only\nReadWritePaths=-/home/b", None),
         ] {
