@@ -1,6 +1,7 @@
 # Tests of the rules: promtool test rules alerts.test.yml. Most have series that must raise the alert,
 # and others that must not.
 rule_files: [alerts.yml]
+evaluation_interval: 15s
 tests:
   - name: one ready member is enough
     interval: 1m
@@ -30,6 +31,34 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: stentor }
             exp_annotations: { summary: "No server of stentor is ready, so nobody can log in." }
+
+  - name: one missed scrape is no outage, but two are
+    interval: 15s
+    input_series:
+      - { series: 'up{job="stentor", instance="a"}', values: 1x9 }
+      - { series: 'stentor_ready{job="stentor", instance="a"}', values: 1 0 1 0 0 1 }
+    alert_rule_test:
+      - { alertname: StentorUnavailable, eval_time: 15s, exp_alerts: [] }
+      - { alertname: StentorUnavailable, eval_time: 45s, exp_alerts: [] }
+      - alertname: StentorUnavailable
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: stentor }
+            exp_annotations: { summary: "No server of stentor is ready, so nobody can log in." }
+
+  - name: one member with an old write is enough, until it is committed
+    interval: 15s
+    input_series:
+      - { series: 'stentor_store_oldest_write_seconds{job="stentor", instance="a"}', values: 0 9 0 10 25 0 }
+      - { series: 'stentor_store_oldest_write_seconds{job="stentor", instance="b"}', values: 0.002x5 }
+    alert_rule_test:
+      - { alertname: StentorWritesStalled, eval_time: 15s, exp_alerts: [] }
+      - alertname: StentorWritesStalled
+        eval_time: 45s
+        exp_alerts:
+          - exp_labels: { severity: critical, job: stentor }
+            exp_annotations: { summary: "stentor cannot write to its store, so messages are not acknowledged." }
+      - { alertname: StentorWritesStalled, eval_time: 75s, exp_alerts: [] }
 
   - name: the job has another name
     interval: 1m

@@ -5,9 +5,15 @@ groups:
     rules:
       - alert: StentorUnavailable
         expr: count by (job) (up{job=~".*stentor.*"}) unless on (job) stentor_ready == 1
-        for: 1m
+        # With a scrape every 15 seconds, two in a row. A quick restart of a single server raises no alert.
+        for: 10s
         labels: { severity: critical }
         annotations: { summary: "No server of {{ $labels.job }} is ready, so nobody can log in." }
+      - alert: StentorWritesStalled
+        # The metric is an age, so the rule need not wait. `stentor status` warns from the same age on.
+        expr: max by (job) (stentor_store_oldest_write_seconds) >= 10
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.job }} cannot write to its store, so messages are not acknowledged." }
       - alert: StentorNotMonitored
         expr: absent(up{job=~".*stentor.*"})
         for: 5m

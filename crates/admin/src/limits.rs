@@ -285,6 +285,14 @@ pub const FREE_PERCENT_MIN: u64 = 10;
 /// A disk with this much free space needs no attention, even if that is less than [`FREE_PERCENT_MIN`].
 pub const FREE_BYTES_ENOUGH: u64 = 20_000_000_000;
 
+/// The age of the oldest unfinished write from which the server has stalled. It is longer than a takeover in a cluster,
+/// and leaves time to report an outage within 15 seconds. The alert for Prometheus has the same bound.
+pub const WRITE_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// The samples in which the alerts about the load look for a cause: 16 seconds. So the usual scrape every 15 seconds sees
+/// each cause, and an alert ends soon after it. The counters and the log have the history.
+pub const LOAD_ALERT_SAMPLES: usize = 8;
+
 /// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
 pub const COMMIT_SECONDS_MAX: f64 = 0.5;
 

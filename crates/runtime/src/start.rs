@@ -214,6 +214,11 @@ impl RuntimeHandle {
         total
     }
 
+    /// False while this cluster member sends nothing, because its lease has expired. A single server needs no lease.
+    pub fn has_lease(&self) -> bool {
+        self.shared.may_release()
+    }
+
     /// The value of a counter since the start of the process.
     pub fn counter(&self, counter: RuntimeCounter) -> u64 {
         self.shared.metrics.iter().map(|metrics| metrics.get(counter)).sum()

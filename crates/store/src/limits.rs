@@ -15,6 +15,9 @@ pub const LOG_ID_MAX: u64 = (1 << 63) - 2;
 pub const SETS_WAITING_MAX: usize = 16_384;
 /// The bytes of the values in the write sets that wait for the writer.
 pub const SETS_WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The longest time between two refusals of an owner that count as attempts at one write. A reloaded entity repeats its
+/// write at once, or when its client does.
+pub const REFUSAL_GAP_MAX: std::time::Duration = std::time::Duration::from_secs(10);
 /// Queries that wait for the readers. As many searches may wait.
 pub const QUERIES_WAITING_MAX: usize = 16_384;
 /// The fewest and the most readers that follow from the number of cores. Even a small machine needs several, because

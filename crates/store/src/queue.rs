@@ -170,6 +170,11 @@ impl<T> BoundedQueue<T> {
         self.state.lock().items.len()
     }
 
+    /// Reads the item that has waited longest.
+    pub(crate) fn peek<R>(&self, read: impl FnOnce(&T) -> R) -> Option<R> {
+        self.state.lock().items.front().map(|(_, item)| read(item))
+    }
+
     /// The total weight of the waiting items.
     pub(crate) fn weight(&self) -> usize {
         self.state.lock().weight

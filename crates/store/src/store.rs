@@ -9,6 +9,7 @@ use crate::memory::MemoryBackend;
 use crate::owner_index::{IndexEntry, OwnerList};
 use crate::queue::{BoundedQueue, EnqueueError};
 use crate::readers::ReaderPools;
+use crate::writer::{UnfinishedWrites, WriteOrigin, WriteSetQueue};
 use crate::{compression, sweeper, writer};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,6 +17,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 use stentor_engine::{
     CommitError, EntityKey, Epoch, FormatLevel, GateError, Histogram, QueryResult, StoreQuery, StoreWrite,
     WriteSet,
@@ -211,7 +213,7 @@ pub struct Store {
 
 /// Defers waking an idle writer for a write set, until this or another cork is dropped.
 #[derive(Debug)]
-pub struct WriteCork(Arc<BoundedQueue<(u16, WriteSet)>>);
+pub struct WriteCork(Arc<WriteSetQueue>);
 
 impl Drop for WriteCork {
     fn drop(&mut self) {
@@ -220,7 +222,7 @@ impl Drop for WriteCork {
 }
 
 struct StoreInner {
-    sets: Arc<BoundedQueue<(u16, WriteSet)>>,
+    sets: Arc<WriteSetQueue>,
     rejects_orphans: bool,
     /// The number of the format level that writes may use.
     active_level: AtomicU16,
@@ -248,6 +250,7 @@ pub(crate) struct CommitNotifier {
     pub(crate) batches: AtomicU64,
     /// The time that the engine took for each batch.
     pub(crate) commit_times: Histogram,
+    pub(crate) unfinished: Mutex<UnfinishedWrites>,
 }
 
 impl CommitNotifier {
@@ -392,8 +395,10 @@ impl Store {
         let level = FormatLevel::new(self.inner.active_level.load(Ordering::Relaxed));
         compression::compress_set(level, &mut set);
         let weight = set.writes.iter().map(StoreWrite::bytes).sum();
-        let given_back = |(why, (_, set)): (EnqueueError, (u16, WriteSet))| (GateError::from(why), set);
-        self.inner.sets.push_as(is_corked, arbiter, weight, (arbiter, set)).map_err(given_back)
+        let given_back =
+            |(why, (_, set)): (EnqueueError, (WriteOrigin, WriteSet))| (GateError::from(why), set);
+        let origin = WriteOrigin { arbiter, accepted: Instant::now() };
+        self.inner.sets.push_as(is_corked, arbiter, weight, (origin, set)).map_err(given_back)
     }
 
     /// Accepts a request, and does not wait. The results include everything that was reported as committed before.
@@ -409,6 +414,14 @@ impl Store {
     /// The numbers of waiting write sets and query requests.
     pub fn waiting(&self) -> (usize, usize) {
         (self.inner.sets.len(), self.inner.readers.len())
+    }
+
+    /// The age of the oldest write that is not committed yet, or zero. It includes a write that is refused again and
+    /// again. This never waits for the engine.
+    pub fn oldest_write_age(&self) -> Duration {
+        let now = Instant::now();
+        let queued = self.inner.sets.peek(|(origin, _)| now.duration_since(origin.accepted));
+        self.inner.arbiters.unfinished.lock().oldest_age(now).max(queued.unwrap_or_default())
     }
 
     /// The memory that the store holds in this process.

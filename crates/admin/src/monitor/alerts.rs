@@ -1,5 +1,4 @@
-//! The health checks of the parts that only this crate sees: certificate files, the disk, the lease, the settings and
-//! the load.
+//! The health checks of the parts that only this crate sees: certificate files, the disk, the settings and the load.
 
 use std::time::SystemTime;
 
@@ -20,7 +19,6 @@ use crate::{AdminContext, OperationResult, backups};
 pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(certificate_files(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(disks(context)) },
-    HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(lease(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
     super::full_queues::HEALTH,
@@ -79,17 +77,6 @@ async fn disks(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     Ok(alerts)
 }
 
-async fn lease(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
-    if let Some(cluster) = &context.cluster
-        && cluster.status().await.is_some_and(|status| status.lease_ms == 0)
-    {
-        let text = "This cluster member cannot renew its lease, so it has stopped sending. Check the \
-                 database and the network.";
-        return Ok(vec![AlertSubject::Database.urgent(text)]);
-    }
-    Ok(Vec::new())
-}
-
 async fn settings(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let waiting = context.process.settings_needing_restart();
     if waiting.is_empty() {
@@ -130,24 +117,24 @@ fn space(name: &str, free: u64, size: u64) -> Option<HealthAlert> {
     })
 }
 
-/// `first` and `last` are the counters at both ends of the history.
+/// `first` and `last` are the counters at both ends of the last seconds.
 pub(super) fn load_alerts(first: &CounterSnapshot, last: &CounterSnapshot) -> Vec<HealthAlert> {
     let mut found = Vec::new();
     if last.failed_writes > first.failed_writes {
-        let text = "The store has refused writes in the last few minutes. See the log for the reason.";
+        let text = "The store has refused writes in the last seconds. See the log for the reason.";
         found.push(AlertSubject::Database.urgent(text));
     }
     if let Some(seconds) = percentile(&bucket_deltas(&first.commits, &last.commits), 0.99)
         && seconds > COMMIT_SECONDS_MAX
     {
         let text = format!(
-            "The slowest writes of the last few minutes took about {seconds:.1} seconds. Check the load \
+            "The slowest writes of the last seconds took about {seconds:.1} seconds. Check the load \
              on the disk or the database."
         );
         found.push(AlertSubject::Database.warning(text));
     }
     if last.rejected > first.rejected {
-        let text = "Messages were refused in the last few minutes, because a queue was full. Check the load on \
+        let text = "Messages were refused in the last seconds, because a queue was full. Check the load on \
              the server and the store.";
         found.push(AlertSubject::Load.urgent(text));
     }

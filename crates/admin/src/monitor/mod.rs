@@ -7,6 +7,7 @@ mod alerts;
 mod crashes;
 mod full_queues;
 mod sampler;
+mod stall;
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -71,6 +72,8 @@ pub(crate) struct MemberReport {
     pub jobs: Vec<JobStatus>,
     #[serde(default)]
     pub scripts: Vec<ScriptEntry>,
+    #[serde(default)]
+    pub is_stalled: bool,
 }
 
 impl HealthMonitor {
@@ -98,7 +101,8 @@ impl HealthMonitor {
             uptime_seconds: self.started.elapsed().as_secs(),
             sessions: sessions as u64,
             samples: state.samples.iter().cloned().collect(),
-            concerns: state.alerts.clone(),
+            concerns: stall::prepend_to(state.alerts.clone(), runtime_handle),
+            is_stalled: stall::alert(runtime_handle).is_some(),
             unreachable: state.unreachable.clone(),
             jobs: self.jobs.job_statuses.all(),
             scripts: ScriptEntry::all(&runtime_handle.hosts()),
@@ -151,7 +155,7 @@ impl AdminContext {
         );
         let all = [own, shared].concat();
         self.monitor.state.lock().cached_alerts = Some((Instant::now(), all.clone()));
-        all
+        stall::prepend_to(all, &self.administration)
     }
 
     /// The current alerts of this process, and those of the store, which may be a minute old.
@@ -160,7 +164,10 @@ impl AdminContext {
         self.monitor.start();
         let store_alerts = self.monitor.state.lock().store_alerts.clone();
         match store_alerts.filter(|(at, _)| at.elapsed() < METRICS_STORE_ALERTS_TTL) {
-            Some((_, shared)) => [self.run_health_checks(HealthScope::Process).await, shared].concat(),
+            Some((_, shared)) => {
+                let own = self.run_health_checks(HealthScope::Process).await;
+                stall::prepend_to([own, shared].concat(), &self.administration)
+            }
             None => self.alerts().await,
         }
     }
@@ -170,7 +177,7 @@ impl AdminContext {
         let cached_alerts = self.monitor.state.lock().cached_alerts.clone();
         match cached_alerts.filter(|(at, _)| at.elapsed() < SAMPLE_INTERVAL * SAMPLES_PER_ALERT_CHECK as u32)
         {
-            Some((_, cached)) => cached,
+            Some((_, cached)) => stall::prepend_to(cached, &self.administration),
             None => self.alerts().await,
         }
     }

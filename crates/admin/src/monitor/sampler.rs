@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{HealthMonitor, alerts};
 use crate::AdminContext;
-use crate::limits::{SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
+use crate::limits::{LOAD_ALERT_SAMPLES, SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
 
 /// The metrics of one sampling interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -69,10 +69,7 @@ impl HealthMonitor {
         monitor.start_signal.notified().await;
         let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
         for step in 0_usize.. {
-            if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK)
-                && let Some((first, last)) = past.front().zip(past.back())
-            {
-                monitor.state.lock().load_alerts = alerts::load_alerts(first, last);
+            if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK) {
                 let found = context.run_health_checks(HealthScope::Process).await;
                 let unreachable = alerts::unreachable(&context);
                 let mut state = monitor.state.lock();
@@ -85,15 +82,18 @@ impl HealthMonitor {
             let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
             let slots = context.cluster.as_ref().map(|cluster| slots_by_name(&cluster.table()));
             let mut state = monitor.state.lock();
-            push(&mut past, now);
-            push(&mut state.samples, sample);
-            push(&mut state.slots, slots.unwrap_or_default());
+            if let Some(first) = past.front() {
+                state.load_alerts = alerts::load_alerts(first, &now);
+            }
+            push(&mut past, now, LOAD_ALERT_SAMPLES);
+            push(&mut state.samples, sample, SAMPLES_MAX);
+            push(&mut state.slots, slots.unwrap_or_default(), SAMPLES_MAX);
         }
     }
 }
 
-fn push<T>(history: &mut VecDeque<T>, value: T) {
-    if history.len() >= SAMPLES_MAX {
+fn push<T>(history: &mut VecDeque<T>, value: T, len_max: usize) {
+    if history.len() >= len_max {
         history.pop_front();
     }
     history.push_back(value);

@@ -70,6 +70,9 @@ pub struct MemberOverview {
     /// True if the cluster member is gone without having been stopped. It is listed until it returns or is dismissed.
     #[serde(default)]
     pub has_crashed: bool,
+    /// True if the cluster member runs, but cannot write to the store. Its state is then `unreachable`.
+    #[serde(default)]
+    pub is_stalled: bool,
     /// Problems that need attention on this cluster member. The responding server also lists cluster-wide
     /// problems.
     pub concerns: Vec<HealthAlert>,
@@ -91,7 +94,7 @@ pub enum MemberState {
     Serving,
     /// It is handing over its slots before it stops.
     Draining,
-    /// There is no link to it, or it does not respond to gossip.
+    /// There is no link to it, it does not respond to gossip, or it cannot write to the store.
     Unreachable,
     /// It has left the cluster, or was removed.
     Gone,
@@ -99,7 +102,7 @@ pub enum MemberState {
 
 impl MemberState {
     /// The name of the state, as it is displayed.
-    pub fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
             Self::Serving => "serving",
@@ -215,7 +218,7 @@ impl Operation for Show {
     fn format_output(&self, overview: &ServerOverview) -> Vec<String> {
         let row = |member: &MemberOverview| {
             let sessions = member.sessions.map_or("?".to_owned(), |sessions| sessions.to_string());
-            vec![member.name.clone(), member.state.name().to_owned(), sessions, member.slots.to_string()]
+            vec![member.name.clone(), member.state_name().to_owned(), sessions, member.slots.to_string()]
         };
         let rows: Vec<_> = overview.members.iter().map(row).collect();
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
@@ -242,6 +245,11 @@ impl Operation for Show {
 }
 
 impl MemberOverview {
+    /// The name of the cluster member's state, as it is displayed.
+    pub fn state_name(&self) -> &'static str {
+        if self.is_stalled { "stalled" } else { self.state.name() }
+    }
+
     fn new(name: String, state: MemberState, slots: u64) -> Self {
         Self {
             name,
@@ -252,6 +260,7 @@ impl MemberOverview {
             uptime_seconds: None,
             gone_seconds: None,
             has_crashed: false,
+            is_stalled: false,
             concerns: Vec::new(),
             jobs: Vec::new(),
             scripts: Vec::new(),
@@ -259,11 +268,17 @@ impl MemberOverview {
     }
 
     fn with_report(self, report: Option<MemberReport>) -> Self {
-        let Some(MemberReport { version, uptime_seconds, sessions, concerns, jobs, scripts, .. }) = report
+        let Some(MemberReport {
+            version, uptime_seconds, sessions, concerns, jobs, scripts, is_stalled, ..
+        }) = report
         else {
             return self;
         };
+        let is_stalled = is_stalled && self.state == MemberState::Serving;
         Self {
+            // Released clients know only the present states.
+            state: if is_stalled { MemberState::Unreachable } else { self.state },
+            is_stalled,
             sessions: Some(sessions),
             version: Some(version),
             uptime_seconds: Some(uptime_seconds),

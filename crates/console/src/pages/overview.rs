@@ -141,7 +141,7 @@ fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, 
     let (state, dismiss) = if member.has_crashed {
         ("crashed", request.action("Dismiss", &cluster::Dismiss::METADATA, &[("name", &member.name)]))
     } else {
-        (member.state.name(), None)
+        (member.state_name(), None)
     };
     MemberCard {
         name: member.name.clone(),
@@ -161,9 +161,10 @@ fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, 
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
     let mut notices: Vec<NoticeBox> = Vec::new();
-    for MemberOverview { name, state, has_crashed, concerns, .. } in &overview.members {
+    for MemberOverview { name, state, has_crashed, is_stalled, concerns, .. } in &overview.members {
         notices.extend(match state {
-            MemberState::Unreachable => Some(notice(
+            // A stall is among the member's alerts.
+            MemberState::Unreachable if !is_stalled => Some(notice(
                 StatusTone::Bad,
                 format!("{name} is not responding."),
                 "If its lease expires, the other cluster members take over its slots.",

@@ -68,6 +68,10 @@ pub(crate) struct ReadyState {
 impl ReadyState {
     /// Checks that a load balancer may send clients here. It must not if the server is stopping, or if this member
     /// serves no accounts or may not send anything.
+    ///
+    /// Unfinished writes do not count, on purpose. Their cause is usually shared, so no member would be left. And a
+    /// member writes for its accounts wherever their clients connect, so sending clients elsewhere would help nobody.
+    /// `docs/monitoring.md` has the cases.
     async fn check_ready(&self) -> Result<(), String> {
         let context = &self.context;
         if *context.phase.borrow() != ServerPhase::Running {
@@ -104,6 +108,11 @@ impl ReadyState {
             gauge("stentor_format_level", "The active format level", administration.level().number().into()),
             gauge("stentor_entities", "Users, rooms and nodes in memory", entities),
             gauge("stentor_store_write_sets_waiting", "Write batches queued for the store", sets),
+            Metric::gauge(
+                "stentor_store_oldest_write_seconds",
+                "The age of the oldest write that is not committed yet",
+                administration.store().oldest_write_age().as_secs_f64(),
+            ),
             gauge("stentor_store_queries_waiting", "Reads queued for the store", queries),
             Metric { kind: MetricKind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
         ];

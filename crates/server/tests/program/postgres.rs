@@ -3,11 +3,14 @@
 use rustix::process::Signal;
 use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use stentor_testkit::client::TIMEOUT;
 use stentor_testkit::database::{MEMBER, SCRIPT, TestDatabase};
+use stentor_testkit::metrics::{get, values};
+use stentor_testkit::process::{ChildProcess, poll_until};
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// The program with this database and further settings.
@@ -25,7 +28,7 @@ fn set(postgres: &TestDatabase, name: &str, value: &str) {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         output.stdout
     };
-    sql(&format!("ALTER SYSTEM SET {name} = {value}"));
+    sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
     sql("SELECT pg_reload_conf()");
     while sql(&format!("SHOW {name}")).trim_ascii() != value.as_bytes() {}
 }
@@ -108,6 +111,71 @@ fn member_stops_without_its_database() {
     server.signal(Signal::TERM);
     server.wait_for("got a second signal; stopping at once (acknowledged messages are on disk)");
     assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+/// Starts a server with a monitoring port.
+fn monitored(
+    postgres: &TestDatabase,
+    folder: &Path,
+    settings: &[(&str, &str)],
+) -> (ServerProcess, SocketAddr) {
+    let mut command = on(postgres, folder, &["serve"], settings);
+    let mut server = ServerProcess::spawn(command.env("STENTOR__HTTP__LISTEN", "['127.0.0.1:0']"));
+    let http = server.wait_for("listening")["address"].as_str().expect("text").parse().expect("an address");
+    server.wait_for("ready");
+    (server, http)
+}
+
+/// Waits until `overview` shows this state. Returns the texts of the urgent warnings of `status` about the database.
+fn warnings_in_state(folder: &Path, state: &str) -> Vec<String> {
+    let json = |command| -> serde_json::Value {
+        serde_json::from_slice(&run(folder, &["--json", command]).stdout).expect("JSON")
+    };
+    let has_state = || json("overview")["members"][0]["state"] == state;
+    poll_until(2 * TIMEOUT, || has_state().then_some(())).expect("the state is reached");
+    let status = json("status");
+    let concerns = status["concerns"].as_array().expect("a list").iter();
+    let urgent = concerns.filter(|concern| concern["subject"] == "database" && concern["is_urgent"] == true);
+    urgent.map(|concern| concern["text"].to_string()).collect()
+}
+
+/// Commits wait for a synchronous standby that does not exist, while reads work.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn unfinished_write_is_reported_until_it_is_committed() {
+    let postgres = TestDatabase::postgres();
+    let folder = initialised();
+    let folder = folder.path();
+    let (_server, http) = monitored(&postgres, folder, &[]);
+    set(&postgres, "synchronous_standby_names", "lost");
+    let mut add = stentor(folder, &["user", "add", "a@example.org", "--password", "secret"]);
+    let _adding = ChildProcess::spawn(add.stdout(Stdio::null()).stderr(Stdio::null())).expect("it runs");
+    let warnings = warnings_in_state(folder, "unreachable");
+    assert!(matches!(&warnings[..], [text] if text.contains("have not finished")), "{warnings:?}");
+    let metrics = values(http);
+    assert!(metrics["stentor_store_oldest_write_seconds"] >= 10.0);
+    assert_eq!(metrics[r#"stentor_health_alerts{subject="database",urgent="true"}"#], 1.0);
+    let is_ready = poll_until(TIMEOUT, || (get(http, "/ready").0 == "200").then_some(()));
+    assert!(is_ready.is_some(), "a load balancer must keep the server");
+
+    set(&postgres, "synchronous_standby_names", "");
+    assert_eq!(warnings_in_state(folder, "serving"), [""; 0]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn member_without_its_database_is_not_shown_as_serving() {
+    let postgres = TestDatabase::postgres();
+    let folder = with_certificates();
+    let folder = folder.path();
+    let (_server, http) = monitored(&postgres, folder, MEMBER);
+    warnings_in_state(folder, "serving");
+    drop(postgres);
+    let is_stalled = || String::from_utf8_lossy(&run(folder, &["overview"]).stdout).contains("stalled");
+    poll_until(TIMEOUT, || is_stalled().then_some(())).expect("the overview shows the stall");
+    let warnings = warnings_in_state(folder, "unreachable");
+    assert!(matches!(&warnings[..], [text] if text.contains("cannot renew its lease")), "{warnings:?}");
+    assert_eq!((get(http, "/ready").0, get(http, "/health").0), ("503".to_owned(), "200".to_owned()));
 }
 
 /// The accounts stay when a single server becomes a member of a cluster, and when it becomes a single server again.

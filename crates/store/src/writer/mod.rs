@@ -2,6 +2,7 @@
 //!
 //! - `lane.rs`: the lanes, and which of them have a connection.
 //! - `gather.rs`: when a small batch waits for more.
+//! - `unfinished.rs`: the age of the oldest write that is not committed.
 //!
 //! A batch begins when no other is in flight. It begins beside others only if it is full, or if the last one is slow.
 //! So further lanes do not make batches small.
@@ -11,6 +12,7 @@
 
 mod gather;
 mod lane;
+mod unfinished;
 
 use crate::backend::{RejectedOwner, StoreBackend};
 use crate::queue::{BoundedQueue, WakeReason};
@@ -21,6 +23,7 @@ use parking_lot::Mutex;
 use std::thread::Builder;
 use std::time::{Duration, Instant};
 use stentor_engine::{CommitOutcome, LaneScheduler, WriteBatch, WriteSet};
+pub(crate) use unfinished::{UnfinishedWrites, WriteOrigin};
 
 /// A batch is slow when it has taken this many times as long as usual. Then another lane takes the waiting sets. If all
 /// batches take long, the database is short of CPU, and more of them at once would only cost it more.
@@ -32,8 +35,8 @@ const CONNECT_AFTER: Duration = Duration::from_millis(100);
 /// Background sets that may wait for a lane in addition to the others, so that those need not queue behind them.
 const BACKGROUND_WAITING_MAX: usize = 4_096;
 
-/// Write sets, each with the number of its arbiter.
-type WriteSetQueue = BoundedQueue<(u16, WriteSet)>;
+/// The write sets that wait for the writer.
+pub(crate) type WriteSetQueue = BoundedQueue<(WriteOrigin, WriteSet)>;
 
 /// Runs until the queue is closed and empty, and every set has its result.
 pub(crate) fn run(
@@ -112,7 +115,7 @@ fn serve(
 struct BatchWriter<'a> {
     sets: &'a WriteSetQueue,
     arbiters: &'a CommitNotifier,
-    lanes: LaneScheduler<u16>,
+    lanes: LaneScheduler<WriteOrigin>,
     group_commit: GroupCommitPolicy,
     pool: LanePool,
     /// The sets of a full batch.
@@ -178,6 +181,11 @@ impl BatchWriter<'_> {
             // Notifications must not make chats wait for a larger batch.
             self.group_commit.record_sets(taken.len() - background, now);
             let has_more = background > 0 && taken.len() == capacity;
+            let mut unfinished = self.arbiters.unfinished.lock();
+            for (origin, _) in &taken {
+                unfinished.begin(*origin);
+            }
+            drop(unfinished);
             let settled = taken.into_iter().filter_map(|(tag, set)| self.lanes.push_tagged(tag, set));
             report(settled.collect(), self.arbiters);
             if !has_more {
@@ -234,13 +242,17 @@ impl BatchWriter<'_> {
 }
 
 /// Sends one message to each arbiter that has results.
-fn report(outcomes: Vec<CommitOutcome<u16>>, notifier: &CommitNotifier) {
+fn report(outcomes: Vec<CommitOutcome<WriteOrigin>>, notifier: &CommitNotifier) {
+    if outcomes.is_empty() {
+        return;
+    }
+    notifier.unfinished.lock().finish(&outcomes, Instant::now());
     let mut messages: Vec<(u16, Vec<CommitResult>)> = Vec::new();
     for CommitOutcome { tag, owner, epoch, ticket, result } in outcomes {
         let commit_result = CommitResult { owner, epoch, ticket, result };
-        match messages.iter_mut().find(|(arbiter, _)| *arbiter == tag) {
+        match messages.iter_mut().find(|(arbiter, _)| *arbiter == tag.arbiter) {
             Some((_, results)) => results.push(commit_result),
-            None => messages.push((tag, vec![commit_result])),
+            None => messages.push((tag.arbiter, vec![commit_result])),
         }
     }
     for (arbiter, results) in messages {

@@ -3,6 +3,7 @@
 use crate::engines::*;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 use stentor_engine::{
     CommitError, EntityKey, GateError, Precondition, QueryResult, StoreQuery, WriteBatch, WriteSet,
 };
@@ -143,6 +144,38 @@ fn refused_owner_can_write_after_a_reload() {
     store.write(0, numbered(&romeo, 1)).unwrap();
     gate_command.send(GateCommand::Commit).unwrap();
     assert_eq!(received.recv(), Ok(ListenerCall::Committed(vec![(romeo, 1, true)])));
+    store.close();
+}
+
+#[test]
+fn oldest_write_ages_until_it_is_committed() {
+    let (store, begins, gate_command) = gated();
+    let received = listen(&store, 0);
+    let romeo = user("romeo@example.org");
+    store.write(0, numbered(&romeo, 1)).unwrap();
+    let accepted = Instant::now();
+    begins.recv().unwrap();
+    let waited = accepted.elapsed();
+    assert!(store.oldest_write_age() >= waited && !waited.is_zero());
+    gate_command.send(GateCommand::Commit).unwrap();
+    received.recv().unwrap();
+    assert!(store.oldest_write_age().is_zero());
+    store.close();
+}
+
+#[test]
+fn write_that_is_refused_again_stays_unfinished() {
+    let (store, _begins, gate_command) = gated();
+    let received = listen(&store, 0);
+    let romeo = user("romeo@example.org");
+    let write = |id| {
+        store.write(0, WriteSet { ticket: 1, ..set(&romeo, vec![append(id, "x")]) }).unwrap();
+        gate_command.send(GateCommand::Commit).unwrap();
+        received.recv().unwrap();
+        store.oldest_write_age().is_zero()
+    };
+    // The id 0 conflicts.
+    assert_eq!([0, 0, 1].map(write), [true, false, true]);
     store.close();
 }
 
