@@ -57,6 +57,7 @@ fn short_run_passes_all_checks() -> Result {
     assert!(verdict["faults"][0]["fault"].as_str().is_some_and(|fault| fault.starts_with("kill of member")));
     let events = verdict["checks"].as_array().into_iter().flatten().find(|check| check["check"] == "events");
     assert!(events.is_some_and(|events| events["checked"].as_u64() > Some(0)), "the run has no webhook");
+    assert!(verdict["monitoring"]["samples"].as_u64() > Some(0), "the monitoring was not watched");
     let page = fs::read_to_string(report.path().join("report.html")).map_err(|e| e.to_string())?;
     assert!(page.contains(&format!("Passed: {} deliveries", verdict["deliveries"])), "{page}");
     assert_eq!(leftovers_in(folder.path()), [""; 0]);

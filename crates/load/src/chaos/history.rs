@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use serde::Serialize;
+
 /// Milliseconds since the start of the run.
 pub(crate) type Millis = u64;
 
@@ -308,6 +310,42 @@ pub(crate) struct FaultRecord {
     pub(crate) until: Option<Millis>,
 }
 
+/// A way in which an operator learns of an outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MonitoringChannel {
+    Status,
+    Metrics,
+    Rules,
+}
+
+impl MonitoringChannel {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Status => "status",
+            Self::Metrics => "the metrics",
+            Self::Rules => "the alert rules",
+        }
+    }
+}
+
+/// An interval in which a member or an alert rule reported that clients are not served.
+#[derive(Clone, Debug)]
+pub(crate) struct AlarmInterval {
+    pub(crate) from: Millis,
+    pub(crate) until: Millis,
+    pub(crate) what: String,
+}
+
+/// The alarms of a run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MonitoringRecord {
+    /// The number of samples of all members.
+    pub(crate) samples: usize,
+    /// It has each channel that was watched.
+    pub(crate) alarms: BTreeMap<MonitoringChannel, Vec<AlarmInterval>>,
+}
+
 /// All that is known about a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunHistory {
@@ -342,6 +380,8 @@ pub(crate) struct RunHistory {
     /// When a connection between the two servers began or ended. `None` if that cannot be seen.
     pub(crate) reconnections: Option<Vec<Millis>>,
     pub(crate) faults: Vec<FaultRecord>,
+    /// `None` if the monitoring was not watched.
+    pub(crate) monitoring: Option<MonitoringRecord>,
 }
 
 impl RunHistory {

@@ -1,10 +1,12 @@
 //! `stentor-load chaos`: mixed traffic while things fail, and a verdict. `docs/chaos.md` is its manual.
 //!
 //! The [`traffic`] writes a [`history`] of what clients saw. The [`faults`] act on the [`testbed`], and the
-//! [`verdict`] is a pure function of the history. So the same traffic and verdict work without a testbed.
+//! [`verdict`] is a pure function of the history. So the same traffic and verdict work without a testbed. With one,
+//! [`monitoring`] adds the servers' alarms to the history.
 
 mod faults;
 mod history;
+mod monitoring;
 mod options;
 mod phases;
 mod report;
@@ -20,10 +22,11 @@ use tokio::task::LocalSet;
 
 use self::faults::FaultSchedule;
 use self::history::{Millis, RunClock, RunHistory, seconds};
+use self::monitoring::MonitoringRecorder;
 pub(crate) use self::options::ChaosArgs;
 use self::report::ChaosReport;
 pub(crate) use self::testbed::PartitionProxyArgs;
-use self::testbed::{ChaosTestbed, TestbedSpec};
+use self::testbed::{ChaosTestbed, MemoryDisk, TestbedSpec};
 use self::traffic::{ChaosWebhookReceiver, TargetServers, TrafficKind, TrafficPlan, TrafficState};
 use self::upgrade::RollingUpgrade;
 use self::verdict::VerdictThresholds;
@@ -41,6 +44,9 @@ pub(crate) fn run(chaos_args: &ChaosArgs) -> Result<bool, String> {
     let seed =
         chaos_args.seed.map_or_else(|| random::system_random().map(|number| number % 1_000_000), Ok)?;
     let (schedule, duration) = chaos_args.schedule(seed)?;
+    if schedule.find(faults::FaultKind::needs_memory_disk).is_some() {
+        MemoryDisk::enter_namespace()?;
+    }
     let accounts = chaos_args.accounts()?;
     let upgrade = chaos_args.upgrade(seed)?;
     let run = ChaosRun {
@@ -123,12 +129,30 @@ impl ChaosRun<'_> {
         eprintln!("Seed {}. Starting the servers.", self.seed);
         let (testbed, servers) = ChaosTestbed::start(&spec, self.clock).await?;
         let testbed = Rc::new(testbed);
-        let result = tokio::select! { result = self.run_traffic(servers, Some(&testbed), receiver) => result, error = testbed.supervise() => Err(error) };
+        let result = tokio::select! { result = self.run_monitored(servers, &testbed, receiver) => result, error = testbed.supervise() => Err(error) };
         if let Some(folder) = &self.options.report {
             testbed.save_logs(folder)?;
         }
         let history = RunHistory { reconnections: Some(testbed.network.reconnections()), ..result? };
         Ok((history, testbed.remarks()))
+    }
+
+    /// Runs the traffic, and records the alarms of the members.
+    async fn run_monitored(
+        &self,
+        servers: TargetServers,
+        testbed: &Rc<ChaosTestbed>,
+        receiver: Option<ChaosWebhookReceiver>,
+    ) -> Result<RunHistory, String> {
+        let traffic = self.run_traffic(servers, Some(testbed), receiver);
+        // The old program does not have the metrics that today's rules need.
+        if self.upgrade.is_some() {
+            return traffic.await;
+        }
+        let recorder = MonitoringRecorder::new(testbed, self.clock);
+        let history =
+            tokio::select! { result = traffic => result?, never = recorder.record() => match never {} };
+        Ok(RunHistory { monitoring: Some(recorder.finish().await?), ..history })
     }
 
     fn testbed_spec(&self, receiver: Option<&ChaosWebhookReceiver>) -> Result<TestbedSpec, String> {
@@ -148,6 +172,7 @@ impl ChaosRun<'_> {
             has_script: receiver.is_some() && kinds.contains(&TrafficKind::Scripts),
             has_push_app: receiver.is_some() && kinds.contains(&TrafficKind::Push),
             has_standby: self.schedule.find(faults::FaultKind::needs_standby).is_some(),
+            fills_disk: self.schedule.find(faults::FaultKind::needs_memory_disk).is_some(),
             shifts_clocks: self.schedule.find(faults::FaultKind::needs_faketime).is_some(),
             cuts_power: self.schedule.find(|kind| kind == faults::FaultKind::PowerCut).is_some(),
         })

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum, value_parser};
 
 use super::faults::{self, FaultSchedule};
 use super::history::Millis;
-use super::testbed::{DiskImage, StoreKind};
+use super::testbed::{DiskImage, MemoryDisk, StoreKind};
 use super::traffic::{self, ComponentEndpoint, ServerEndpoints, TargetServers};
 use super::upgrade::RollingUpgrade;
 use crate::shared_options::{SecondsArg, certificates, resolve};
@@ -207,11 +207,18 @@ impl ChaosArgs {
         if self.store.is_embedded() && matches!(names[..], [] | ["all"]) && !DiskImage::is_supported() {
             eprintln!("This run has no power cuts, because they need root and loop devices.");
         }
+        if self.store == StoreKind::Postgres && names == ["all"] && !MemoryDisk::is_supported() {
+            eprintln!(
+                "This run leaves out the fault database-full, because it needs root and mount namespaces."
+            );
+        }
         match names.as_slice() {
             _ if self.own.domain.is_some() => Ok(Vec::new()),
             [] if self.upgrade_from.is_some() => Ok(Vec::new()),
             [] if self.store.has_nodes() => Ok(faults::FaultKind::database_faults(self.store).to_vec()),
-            [] => Ok(possible.filter(|kind| !kind.needs_faketime() && !kind.needs_standby()).collect()),
+            [] => Ok(possible
+                .filter(|kind| !kind.needs_faketime() && !kind.needs_standby() && !kind.needs_memory_disk())
+                .collect()),
             ["all"] => Ok(possible.collect()),
             ["none"] => Ok(Vec::new()),
             names => (names.iter())
@@ -241,6 +248,8 @@ impl ChaosArgs {
             ))
         } else if kind == faults::FaultKind::PowerCut && !DiskImage::is_supported() {
             Err("the fault power-cut needs root and loop devices".to_owned())
+        } else if kind.needs_memory_disk() && !MemoryDisk::is_supported() {
+            Err("the fault database-full needs root and mount namespaces".to_owned())
         } else if kind.needs_peers() && self.members() < 2 {
             Err(format!("the fault {} needs at least two members", kind.name()))
         } else if kind.needs_other_server() && !self.traffic().contains(&traffic::TrafficKind::Federation) {

@@ -71,6 +71,8 @@ async fn inject_into(testbed: &ChaosTestbed, fault: ScheduledFault) -> Result<()
         | FaultKind::StandbyCut
         | FaultKind::RouterCut
         | FaultKind::AddShard
+        | FaultKind::DatabaseFull
+        | FaultKind::StandbyLoss
         | FaultKind::DiskFull => return inject_into_database(testbed, fault).await,
         FaultKind::PartitionFlapping => {
             for _ in 0..duration.div_ceil(2 * FLAP_INTERVAL) {
@@ -123,7 +125,13 @@ async fn inject_into_database(
             return postgres.fail_over(duration).await;
         }
         (TestbedDatabase::Single(postgres), FaultKind::DiskFull) => {
+            return postgres.fail_writes(duration).await;
+        }
+        (TestbedDatabase::Single(postgres), FaultKind::DatabaseFull) => {
             return postgres.fill_disk(duration).await;
+        }
+        (TestbedDatabase::Single(postgres), FaultKind::StandbyLoss) => {
+            return postgres.lose_standby(duration).await;
         }
         (TestbedDatabase::Single(_) | TestbedDatabase::Embedded, _) => return impossible(),
         (TestbedDatabase::MultiNode(nodes), _) => nodes,

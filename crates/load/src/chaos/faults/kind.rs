@@ -59,6 +59,10 @@ pub(crate) enum FaultKind {
     AddShard,
     /// The database cannot write to its files
     DiskFull,
+    /// The database's disk has no free space, for 25 to 30 seconds. Needs root
+    DatabaseFull,
+    /// The only synchronous standby is gone, for 25 to 30 seconds. Needs pg_basebackup and psql
+    StandbyLoss,
     /// A member's clock is an hour ahead. Needs libfaketime
     ClockAhead,
     /// A member's clock is an hour behind. Needs libfaketime
@@ -117,15 +121,29 @@ impl FaultKind {
     }
 
     pub(crate) fn needs_standby(self) -> bool {
-        self == Self::DatabaseFailover
+        matches!(self, Self::DatabaseFailover | Self::StandbyLoss)
+    }
+
+    pub(crate) fn needs_memory_disk(self) -> bool {
+        self == Self::DatabaseFull
+    }
+
+    /// Returns whether the fault is meant to last until the monitoring has to report it.
+    pub(crate) fn is_outage(self) -> bool {
+        matches!(self, Self::DatabaseFull | Self::StandbyLoss)
     }
 
     /// The faults that happen to the database itself, if it is of this kind.
     pub(crate) fn database_faults(store: StoreKind) -> &'static [Self] {
         match store {
-            StoreKind::Postgres => {
-                &[Self::DatabaseKill, Self::DatabaseFreeze, Self::DatabaseFailover, Self::DiskFull]
-            }
+            StoreKind::Postgres => &[
+                Self::DatabaseKill,
+                Self::DatabaseFreeze,
+                Self::DatabaseFailover,
+                Self::DiskFull,
+                Self::DatabaseFull,
+                Self::StandbyLoss,
+            ],
             StoreKind::Patroni => &[
                 Self::DatabaseKill,
                 Self::DatabaseFreeze,

@@ -13,6 +13,10 @@ use crate::random::SplitMix64;
 /// The idle time before each fault, and the fault's duration, in tenths of a second. Most faults outlast a lease.
 const IDLE_GAP: Range<u64> = 20..40;
 const DURATION: Range<u64> = 30..80;
+/// The duration of an outage, in tenths of a second. A full disk needs some seconds to stop all writes.
+const OUTAGE_DURATION: Range<u64> = 250..300;
+/// The additional idle time after an outage, in which the clients catch up and the alarms end.
+const OUTAGE_RECOVERY: Millis = 10_000;
 /// The additional idle time after a fault of a database node, for the failover and the node's return.
 const NODE_RECOVERY: Millis = 15_000;
 /// The latest time and the longest duration in a file, in seconds.
@@ -117,9 +121,11 @@ impl FaultSchedule {
             };
             let mut at = now + 100 * rng.within(IDLE_GAP);
             for kind in together {
-                let duration = 100 * rng.within(DURATION);
+                let durations = if kind.is_outage() { OUTAGE_DURATION } else { DURATION };
+                let shortest = 100 * durations.start;
+                let duration = 100 * rng.within(durations);
                 let member = 1 + rng.below(members);
-                if at + 100 * DURATION.start > length {
+                if at + shortest > length {
                     return Self(entries);
                 }
                 let duration = duration.min(length - at);
@@ -130,7 +136,14 @@ impl FaultSchedule {
                     member: if kind.has_member() { member } else { 1 },
                 });
                 let is_node_fault = store.has_nodes() && FaultKind::database_faults(store).contains(&kind);
-                now = now.max(at + duration + if is_node_fault { NODE_RECOVERY } else { 0 });
+                let recovery = if is_node_fault {
+                    NODE_RECOVERY
+                } else if kind.is_outage() {
+                    OUTAGE_RECOVERY
+                } else {
+                    0
+                };
+                now = now.max(at + duration + recovery);
                 at += 100 * rng.within(1..15);
             }
         }
@@ -185,16 +198,27 @@ mod tests {
     #[test]
     fn generated_schedule_is_deterministic_and_round_trips() {
         let generate =
-            |seed| FaultSchedule::generate(seed, FaultKind::value_variants(), 3, StoreKind::Patroni, 600_000);
+            |seed| FaultSchedule::generate(seed, FaultKind::value_variants(), 3, StoreKind::Patroni, 700_000);
         for seed in 0..20 {
             let schedule = generate(seed);
             assert_eq!(schedule, generate(seed));
             assert_ne!(schedule, generate(seed + 1));
-            assert!(schedule.end() <= 600_000);
+            assert!(schedule.end() <= 700_000);
             for kind in FaultKind::value_variants().iter().filter(|kind| **kind != FaultKind::Several) {
                 assert!(schedule.entries().iter().any(|entry| entry.kind == *kind), "{seed}: {kind:?}");
             }
             assert_eq!(FaultSchedule::parse(&schedule.to_string(), 3), Ok(schedule));
+        }
+    }
+
+    /// `docs/chaos.md` gives this command.
+    #[test]
+    fn both_outages_fit_into_78_seconds() {
+        for seed in 0..100 {
+            let kinds = [FaultKind::DatabaseFull, FaultKind::StandbyLoss];
+            let schedule = FaultSchedule::generate(seed, &kinds, 3, StoreKind::Postgres, 78_000);
+            let [first, second] = schedule.entries() else { panic!("{seed}: {schedule}") };
+            assert!(first.kind != second.kind && first.duration.min(second.duration) >= 25_000, "{schedule}");
         }
     }
 

@@ -31,6 +31,9 @@ impl fmt::Display for HtmlReport<'_> {
         )?;
         writeln!(out, "<h1 class='{}'>{}</h1>", class(report.verdict.passed), escape(&report.headline()))?;
         writeln!(out, "<p>{}</p>", escape(&report.summary()))?;
+        for line in report.monitoring_lines() {
+            writeln!(out, "<p>{}</p>", escape(&line))?;
+        }
         if let Some(command) = &report.repeat {
             writeln!(out, "<p>To repeat the schedule: <code>{}</code></p>", escape(command))?;
         }

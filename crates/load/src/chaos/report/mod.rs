@@ -13,7 +13,7 @@ use serde::Serialize;
 pub(super) use self::live::show_live;
 use self::timeline::TimelineSample;
 use super::history::{HostingSite, RunHistory, seconds};
-use super::verdict::ChaosVerdict;
+use super::verdict::{ChaosVerdict, MonitoringVerdict};
 
 /// The result of a run. Its fields are the keys of the JSON.
 #[derive(Serialize)]
@@ -92,6 +92,32 @@ impl ChaosReport {
             }
             false => format!("Failed: {}, in {deliveries} deliveries{under}.", failed.join(", ")),
         }
+    }
+
+    /// The verdict on the monitoring: its counts, and a line for each outage.
+    fn monitoring_lines(&self) -> Vec<String> {
+        let Some(MonitoringVerdict { samples, outages, misses, false_alarms }) = &self.verdict.monitoring
+        else {
+            return Vec::new();
+        };
+        let mut lines = vec![format!(
+            "Monitoring: {} outages, {misses} misses and {false_alarms} false alarms, in {samples} samples.",
+            outages.len()
+        )];
+        for outage in outages {
+            let mut reports = Vec::new();
+            for (channel, after) in &outage.reported_after_seconds {
+                let when = after.map_or("never".to_owned(), |seconds| format!("after {seconds:.1} s"));
+                reports.push(format!("{} {when}", channel.label()));
+            }
+            lines.push(format!(
+                "The outage at {:.1} s lasted {:.1} s. It was reported by {}.",
+                outage.at_seconds,
+                outage.lasted_seconds,
+                reports.join(", ")
+            ));
+        }
+        lines
     }
 
     fn summary(&self) -> String {

@@ -57,6 +57,9 @@ impl fmt::Display for TextReport<'_> {
             writeln!(out, "{resent} of the duplicates are of messages that their sender resent.")?;
         }
         writeln!(out, "\n{}", report.summary().replace(". ", ".\n"))?;
+        for line in report.monitoring_lines() {
+            writeln!(out, "{line}")?;
+        }
         if let Some(command) = &report.repeat {
             writeln!(out, "To repeat the schedule: {command}")?;
         }

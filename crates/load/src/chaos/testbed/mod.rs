@@ -4,6 +4,7 @@
 mod config;
 mod database;
 mod disk;
+mod memory_disk;
 mod network;
 mod nodes;
 mod partitions;
@@ -25,6 +26,7 @@ use std::time::Duration;
 use self::config::{COMPONENT, DOMAIN, OTHER_DOMAIN, ServerAddresses};
 pub(crate) use self::database::{StoreKind, TestbedDatabase};
 pub(crate) use self::disk::DiskImage;
+pub(crate) use self::memory_disk::MemoryDisk;
 use self::network::{ConnectionInitiator, ProxyNetwork, ProxyRoute, fixed};
 pub(crate) use self::network::{NetworkEndpoint, NetworkImpairment, NetworkRule};
 use self::nodes::DatabaseCluster;
@@ -59,11 +61,13 @@ pub(crate) struct TestbedSpec {
     /// True if the cluster sends push notifications to the webhook's receiver.
     pub(crate) has_push_app: bool,
     pub(crate) has_standby: bool,
+    pub(crate) fills_disk: bool,
     pub(crate) shifts_clocks: bool,
     pub(crate) cuts_power: bool,
 }
 
 pub(crate) struct ChaosTestbed {
+    folder: PathBuf,
     members: Vec<TestbedServer>,
     /// A member that only runs on demand.
     pub(crate) spare: TestbedServer,
@@ -93,7 +97,7 @@ impl ChaosTestbed {
             "clock faults need libfaketime; install it, for example with apt-get install libfaketime";
         let faketime = spec.shifts_clocks.then(|| server::find_faketime().ok_or(no_faketime)).transpose()?;
         let folder = std::env::temp_dir().join(format!("stentor-chaos-{:08x}", system_random()? as u32));
-        let guard = CleanupGuard::new(folder, spec.script.as_deref())?;
+        let guard = CleanupGuard::new(folder.clone(), spec.script.as_deref())?;
         let server_binary =
             Rc::new(ServerBinary { path: spec.program.clone(), guard: guard.clone(), faketime });
         let layout = AddressLayout::new(spec.members, system_random()?)
@@ -107,9 +111,11 @@ impl ChaosTestbed {
                 if spec.has_standby
                     && let Some(program) = installation.missing_for_standby()
                 {
-                    return Err(format!("the fault database-failover needs {program} of PostgreSQL"));
+                    return Err(format!(
+                        "the faults database-failover and standby-loss need {program} of PostgreSQL"
+                    ));
                 }
-                let postgres = TestbedPostgres::start(installation, guard, layout.database, spec.has_standby);
+                let postgres = TestbedPostgres::start(installation, guard, layout.database, spec);
                 TestbedDatabase::Single(Box::new(postgres.await?))
             }
         };
@@ -122,7 +128,7 @@ impl ChaosTestbed {
             .start_proxies(clock, &database, pid_files)
             .map_err(|error| format!("cannot start the proxies: {error}"))?;
         let other = spec.has_other_server.then_some(other);
-        let testbed = Self { members, spare, other, database, network, remarks: RefCell::default() };
+        let testbed = Self { folder, members, spare, other, database, network, remarks: RefCell::default() };
         let running = || testbed.members.iter().chain(&testbed.other);
         for server in running() {
             server.start()?;
@@ -143,6 +149,11 @@ impl ChaosTestbed {
                 .await?;
         }
         Ok((testbed, servers))
+    }
+
+    /// The temporary folder of the run.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
     }
 
     /// The members that run from the start.

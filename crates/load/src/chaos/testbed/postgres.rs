@@ -11,8 +11,9 @@ use rustix::process::geteuid;
 use tokio::sync::{Mutex, watch};
 
 use super::database::PASSWORD_FILE;
+use super::memory_disk::MemoryDisk;
 use super::process::{self, CleanupGuard, DATABASE_FOLDER, FrozenProcess, GuardedProcess, KillSignal};
-use super::{PROCESS_TIMEOUT, private_folder, write};
+use super::{PROCESS_TIMEOUT, TestbedSpec, private_folder, write};
 use crate::chaos::history::{Millis, pause};
 
 /// PostgreSQL's programs, and the user who runs them.
@@ -53,6 +54,11 @@ impl PostgresInstallation {
         Ok(Self { folder, user })
     }
 
+    fn give_to_owner(&self, path: &Path) -> Result<(), String> {
+        let (user, group) = self.user.unzip();
+        std::os::unix::fs::chown(path, user, group).map_err(|error| format!("{}: {error}", path.display()))
+    }
+
     /// The first program that a standby needs and that is missing.
     pub(super) fn missing_for_standby(&self) -> Option<&'static str> {
         ["pg_basebackup", "psql"].into_iter().find(|program| !self.folder.join(program).exists())
@@ -64,6 +70,8 @@ struct PostgresInstance {
     data: PathBuf,
     address: SocketAddr,
     process: Option<GuardedProcess>,
+    /// The disk with its data, if the run fills it.
+    disk: Option<MemoryDisk>,
 }
 
 pub(crate) struct TestbedPostgres {
@@ -82,7 +90,7 @@ impl TestbedPostgres {
         installation: PostgresInstallation,
         guard: Rc<CleanupGuard>,
         [first, second]: [SocketAddr; 2],
-        has_standby: bool,
+        spec: &TestbedSpec,
     ) -> Result<Self, String> {
         let password = super::secret()?;
         let folder = guard.folder.join(DATABASE_FOLDER);
@@ -90,13 +98,17 @@ impl TestbedPostgres {
         let initial = folder.join("password");
         write(&initial, &password)?;
         write(&guard.folder.join(PASSWORD_FILE), &password)?;
-        for path in [&folder, &initial] {
-            let (user, group) = installation.user.unzip();
-            std::os::unix::fs::chown(path, user, group)
-                .map_err(|error| format!("{}: {error}", path.display()))?;
-        }
-        let instance = |name, address| PostgresInstance { data: folder.join(name), address, process: None };
-        let instances = Mutex::new((instance("a", first), instance("b", second)));
+        installation.give_to_owner(&folder)?;
+        installation.give_to_owner(&initial)?;
+        let instance = async |name: &str, address| -> Result<PostgresInstance, String> {
+            if !spec.fills_disk {
+                return Ok(PostgresInstance { data: folder.join(name), address, process: None, disk: None });
+            }
+            let disk = MemoryDisk::mount(&guard, folder.join(format!("{name}.disk"))).await?;
+            installation.give_to_owner(disk.folder())?;
+            Ok(PostgresInstance { data: disk.folder().join(name), address, process: None, disk: Some(disk) })
+        };
+        let instances = Mutex::new((instance("a", first).await?, instance("b", second).await?));
         let database =
             Self { installation, guard, password, instances, primary: watch::Sender::new(vec![first]) };
         {
@@ -105,7 +117,7 @@ impl TestbedPostgres {
             initdb.arg("-D").arg(&primary.data).arg("--pwfile").arg(initial);
             initdb.args(["-U", "stentor", "-A", "scram-sha-256", "-E", "UTF8", "--locale", "C", "--no-sync"]);
             process::run(&database.guard, &mut initdb).await?;
-            if has_standby {
+            if spec.has_standby {
                 let settings = primary.data.join("postgresql.auto.conf");
                 write(
                     &settings,
@@ -113,7 +125,7 @@ impl TestbedPostgres {
                 )?;
             }
             database.launch(primary).await?;
-            if has_standby {
+            if spec.has_standby {
                 database.start_standby(standby, primary).await?;
             }
         }
@@ -234,9 +246,29 @@ impl TestbedPostgres {
         Ok(())
     }
 
-    /// Makes each write to a file fail, by a limit on the size of files. A real full disk would need root. PostgreSQL
-    /// reacts to both in the same way: it stops when it cannot write its log.
+    /// Leaves no space on the primary's disk. It goes on renewing leases, but cannot store a message. It ends if it needs
+    /// a new segment of its write-ahead log.
     pub(crate) async fn fill_disk(&self, duration: Millis) -> Result<(), String> {
+        let (primary, _) = &mut *self.instances.lock().await;
+        primary.disk.as_ref().ok_or("the database has no disk of its own")?.keep_full(duration).await?;
+        if primary.process.as_mut().and_then(GuardedProcess::status).is_some() {
+            self.launch(primary).await?;
+        }
+        Ok(())
+    }
+
+    /// Stops the synchronous standby, so that each commit waits until it is back.
+    pub(crate) async fn lose_standby(&self, duration: Millis) -> Result<(), String> {
+        let (primary, standby) = &mut *self.instances.lock().await;
+        standby.stop().await;
+        pause(duration).await;
+        self.launch(standby).await?;
+        self.await_standby(primary).await
+    }
+
+    /// Makes each write to a file fail, by a limit on the size of files, which needs no root. PostgreSQL stops when it
+    /// cannot write its log.
+    pub(crate) async fn fail_writes(&self, duration: Millis) -> Result<(), String> {
         let (primary, _) = &mut *self.instances.lock().await;
         let Some(first) = primary.process.as_ref().map(GuardedProcess::id) else { return Ok(()) };
         // Root in a container may not limit the processes of other users, so PostgreSQL's own user does it.

@@ -15,13 +15,15 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::chaos::history::pause;
 
 /// Waits until its input is closed, which also happens if this program is killed. Then it sends the signals of the last
-/// line, each written as `SIGNAL:PID`, has the database's script stop its nodes, and deletes the folder.
+/// line, each written as `SIGNAL:PID`, has the database's script stop its nodes, unmounts the database's disks, and
+/// deletes the folder.
 const CLEANUP_SCRIPT: &str = r#"
 trap '' INT TERM HUP
 while read -r line; do orders=$line; done
 for order in $orders; do kill -s "${order%:*}" "${order#*:}"; kill -s CONT "${order#*:}"; done
 [ -z "$orders" ] || sleep 1
 [ -z "$2" ] || "$2" stop "$1/$3" || exit
+for disk in "$1/$3"/*.disk; do [ ! -d "$disk" ] || umount -l "$disk"; done
 for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done
 "#;
 

@@ -53,11 +53,11 @@ impl ServerBinary {
 
 pub(crate) struct TestbedServer {
     /// Also the name of its files.
-    pub(super) name: String,
+    pub(crate) name: String,
     program: Rc<ServerBinary>,
     /// The executable for its next start.
     path: RefCell<PathBuf>,
-    /// The address at which it serves `/ready`.
+    /// The address at which it serves `/ready` and `/metrics`.
     http: SocketAddr,
     /// The disk with its data, if the run cuts the power.
     disk: Option<DiskImage>,
@@ -151,10 +151,21 @@ impl TestbedServer {
         ))
     }
 
+    /// Requests a path of its monitoring port. Returns the body, if the response has the status 200.
+    pub(crate) async fn get(&self, path: &str) -> Option<String> {
+        let mut socket = TcpStream::connect(self.http).await.ok()?;
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        socket.write_all(request.as_bytes()).await.ok()?;
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await.ok()?;
+        let (_, body) = response.strip_prefix("HTTP/1.1 200")?.split_once("\r\n\r\n")?;
+        Some(body.to_owned())
+    }
+
     /// Waits until clients can log in.
     pub(crate) async fn wait_ready(&self) -> Result<(), String> {
         let began = Instant::now();
-        while !matches!(timeout(Duration::from_secs(5), is_ready(self.http)).await, Ok(Ok(true))) {
+        while !matches!(timeout(Duration::from_secs(5), self.get("/ready")).await, Ok(Some(_))) {
             if began.elapsed() > PROCESS_TIMEOUT {
                 return Err(format!(
                     "{} did not become ready:\n{}",
@@ -237,14 +248,6 @@ fn set_clock(file: &Path, seconds: i64) -> Result<(), String> {
     let next = file.with_extension("next");
     write(&next, &format!("{seconds:+}\n"))?;
     std::fs::rename(next, file).map_err(|error| format!("{}: {error}", file.display()))
-}
-
-async fn is_ready(http: SocketAddr) -> std::io::Result<bool> {
-    let mut socket = TcpStream::connect(http).await?;
-    socket.write_all(b"GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
-    let mut status = [0; 12];
-    socket.read_exact(&mut status).await?;
-    Ok(status.ends_with(b" 200"))
 }
 
 /// The library that makes a process see another time of day.

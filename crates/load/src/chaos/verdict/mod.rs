@@ -1,9 +1,10 @@
-//! The verdict: a pure function of the history. It checks the promise of `docs/promise.md`, and nothing that the
-//! manual leaves open. Each rule names what it permits.
+//! The verdict: a pure function of the history. It checks the promise of `docs/promise.md` and the monitoring, and
+//! nothing that the manual leaves open. Each rule names what it permits.
 
 mod archives;
 mod events;
 mod messages;
+mod monitoring;
 mod pushes;
 mod recovery;
 mod rooms;
@@ -17,6 +18,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
 
+pub(crate) use self::monitoring::{MonitoringVerdict, QUIET_WITHIN};
 pub(crate) use self::recovery::FaultRecovery;
 pub(crate) use self::scripts::SCRIPT;
 use super::history::{
@@ -44,11 +46,13 @@ pub(crate) enum InvariantCheck {
     Unread,
     Scripts,
     Recovery,
+    MissedOutage,
+    FalseAlarm,
     Evidence,
 }
 
 impl InvariantCheck {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 17] = [
         Self::Lost,
         Self::Doubled,
         Self::OutOfOrder,
@@ -63,6 +67,8 @@ impl InvariantCheck {
         Self::Unread,
         Self::Scripts,
         Self::Recovery,
+        Self::MissedOutage,
+        Self::FalseAlarm,
         Self::Evidence,
     ];
 
@@ -83,6 +89,8 @@ impl InvariantCheck {
             Self::Unread => ("wrong unread count", "chats in lists"),
             Self::Scripts => ("script disobeyed", "checks of the script's work"),
             Self::Recovery => ("not served again", "clients and recoveries"),
+            Self::MissedOutage => ("outage missed", "reports of outages that were due"),
+            Self::FalseAlarm => ("false alarm", "alarms"),
             Self::Evidence => ("too little traffic", "minimums"),
         }
     }
@@ -111,6 +119,8 @@ pub(crate) struct ChaosVerdict {
     pub(crate) checks: Vec<InvariantResult>,
     pub(crate) faults: Vec<FaultRecovery>,
     pub(crate) longest_wait_seconds: f64,
+    /// `None` if the monitoring was not watched.
+    pub(crate) monitoring: Option<MonitoringVerdict>,
 }
 
 /// The messages of one kind.
@@ -160,6 +170,7 @@ pub(crate) fn evaluate(history: &RunHistory, thresholds: &VerdictThresholds) -> 
     events::check_arrivals(history, &mut findings);
     pushes::check(history, &mut findings);
     let faults = recovery::check(history, thresholds, &mut findings);
+    let monitoring = monitoring::check(history, &mut findings);
     let messages = count(history);
     check_evidence(&messages, thresholds, &mut findings);
     ChaosVerdict {
@@ -171,6 +182,7 @@ pub(crate) fn evaluate(history: &RunHistory, thresholds: &VerdictThresholds) -> 
         doubled_by_sender: count_resent(history, &findings),
         checks: InvariantCheck::ALL.map(|check| findings.outcome(check, history)).into(),
         faults,
+        monitoring,
         longest_wait_seconds: seconds(
             history.waits.iter().map(|wait| wait.until - wait.from).max().unwrap_or(0),
         ),

@@ -2,6 +2,7 @@
 
 mod duplicates;
 mod losses;
+mod monitoring;
 mod order;
 
 use super::*;
