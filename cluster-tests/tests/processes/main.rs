@@ -9,6 +9,7 @@ mod calls;
 mod chaos;
 mod cluster_script;
 mod commands;
+mod comparison;
 mod cpu_lock;
 mod domains;
 mod encryption;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::setting::{ConfigReader, ValueRule};
+use super::setting::{ConfigReader, ValuePart, ValueRule};
 use super::tree::{ConfigNode, ConfigValue};
 
 /// The rule for a table with domains as keys. `allowed` describes it for error messages, with an example. `item` is
@@ -48,6 +48,16 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<BTreeMap<String, T>> for DomainMapRule
             .map(|(domain, value)| format!("{domain} = {}", self.item.format_value(value)))
             .collect();
         format!("{{{}}}", values.join(", "))
+    }
+
+    fn parts(&self, values: &BTreeMap<String, T>) -> Vec<ValuePart> {
+        let mut parts = Vec::new();
+        for (domain, value) in values {
+            for part in self.item.parts(value) {
+                parts.push(ValuePart { text: format!("{domain} = {}", part.text), ..part });
+            }
+        }
+        parts
     }
 }
 

@@ -13,7 +13,7 @@ use super::rule::{
 };
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SectionRule, SettingChange,
-    SettingInfo, SettingSpec, SettingValue, ValueRule, join, live, restart,
+    SettingInfo, SettingSpec, SettingValue, ValueRule, add_named_values, join, live, restart,
 };
 use super::tree::{ConfigNode, ConfigValue};
 use super::upload::UploadConfig;
@@ -413,7 +413,7 @@ impl ValueRule<Vec<HostConfig>> for HostListRule {
         list: &mut Vec<SettingValue>,
     ) {
         for host in hosts {
-            SectionRule.values(&join(path, &host.domain), host, &mut HostConfig::default(), list);
+            add_named_values(path, &host.domain.clone(), host, list);
         }
     }
 }

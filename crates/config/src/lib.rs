@@ -73,8 +73,8 @@ pub use calls::{CallServerConfig, CallsConfig};
 pub use certificate::{certificate_names, certificate_problems, covers_domain};
 pub use chain::sort_chain;
 pub use cluster::{
-    ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, describe_difference, is_label,
-    is_signed_by_ca, read_gossip_keys, settings_digest,
+    ClusterConfig, GossipKeyBytes, GossipKeysError, MEMBER_DOMAIN, SharedSettings, describe_difference,
+    is_label, is_signed_by_ca, read_gossip_keys, settings_digest,
 };
 pub use components::ComponentsConfig;
 pub use control::ControlConfig;

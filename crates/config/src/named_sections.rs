@@ -5,7 +5,7 @@ use super::host::change;
 use super::limits::NAMED_SECTIONS_MAX;
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, ReloadMode, SectionRule, SettingInfo, SettingValue, ValueRule,
-    join,
+    add_named_values, join,
 };
 use super::tree::{ConfigNode, ConfigValue};
 
@@ -108,7 +108,8 @@ impl<C: NamedSection> ValueRule<Vec<C>> for NamedSectionListRule {
 
     fn values(&self, path: &str, tables: &mut Vec<C>, _: &mut Vec<C>, list: &mut Vec<SettingValue>) {
         for table in tables {
-            SectionRule.values(&join(path, table.name()), table, &mut C::default(), list);
+            let name = table.name().to_owned();
+            add_named_values(path, &name, table, list);
         }
     }
 }

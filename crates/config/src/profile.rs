@@ -6,7 +6,7 @@ use super::cluster::is_label;
 use super::host::{HostConfig, change};
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, ReloadMode, SectionRule, SettingInfo, SettingValue, ValueRule,
-    join,
+    add_named_values, join,
 };
 use super::suggest::suggestion;
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
@@ -187,12 +187,7 @@ impl ValueRule<Vec<ProfileConfig>> for ProfileListRule {
         list: &mut Vec<SettingValue>,
     ) {
         for profile in all {
-            SectionRule.values(
-                &join(path, &profile.name),
-                &mut profile.settings,
-                &mut HostConfig::default(),
-                list,
-            );
+            add_named_values(path, &profile.name, &mut profile.settings, list);
         }
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use stentor_xmpp::BareJid;
 
-use super::setting::{ConfigReader, ValueRule};
+use super::setting::{ConfigReader, ValuePart, ValueRule};
 use super::suggest::suggestion;
 use super::tree::{ConfigNode, ConfigValue};
 
@@ -134,6 +134,10 @@ impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListRule<R> {
         let items: Vec<_> = value.iter().map(|item| self.item.format_value(item)).collect();
         format!("[{}]", items.join(", "))
     }
+
+    fn parts(&self, value: &Vec<T>) -> Vec<ValuePart> {
+        value.iter().flat_map(|item| self.item.parts(item)).collect()
+    }
 }
 
 /// A value that may be missing.
@@ -150,6 +154,10 @@ impl<T: Clone, R: ValueRule<T>> ValueRule<Option<T>> for OptionalRule<R> {
 
     fn format_value(&self, value: &Option<T>) -> String {
         value.as_ref().map_or_else(|| "not set".to_owned(), |value| self.0.format_value(value))
+    }
+
+    fn parts(&self, value: &Option<T>) -> Vec<ValuePart> {
+        value.iter().flat_map(|value| self.0.parts(value)).collect()
     }
 }
 
@@ -182,6 +190,10 @@ impl ValueRule<PathBuf> for PathRule {
 
     fn format_value(&self, value: &PathBuf) -> String {
         value.display().to_string()
+    }
+
+    fn parts(&self, value: &PathBuf) -> Vec<ValuePart> {
+        vec![ValuePart { text: String::new(), file: Some(value.clone()) }]
     }
 }
 

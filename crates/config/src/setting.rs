@@ -1,6 +1,8 @@
 //! Settings as data: each has a key, a rule for its value, and whether it can change at run time. One table for each
 //! component is used for reading, comparing and reloading, and by the tests of the example file.
 
+use std::path::PathBuf;
+
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use super::unknown_key;
@@ -34,6 +36,18 @@ pub struct SettingValue {
     pub value: String,
     /// True if that is its default.
     pub is_default: bool,
+    /// The name in [`SettingInfo`], which has no domain or name of a table.
+    pub(super) key: String,
+    /// The value as members compare it. `None` if that is its default.
+    pub(super) parts: Option<Vec<ValuePart>>,
+}
+
+/// A part of a value, such as an item of a list. Members compare the parts in any order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ValuePart {
+    pub(super) text: String,
+    /// A file whose content is compared. Its path may differ between machines.
+    pub(super) file: Option<PathBuf>,
 }
 
 /// A part of the configuration: one table of the file.
@@ -75,6 +89,11 @@ pub(super) trait ValueRule<T>: Sync {
     /// The value as text.
     fn format_value(&self, value: &T) -> String;
 
+    /// The value as members compare it.
+    fn parts(&self, value: &T) -> Vec<ValuePart> {
+        vec![ValuePart { text: self.format_value(value), file: None }]
+    }
+
     /// Adds the differences to `diff`.
     fn compare(&self, path: &str, reload: ReloadMode, old: &mut T, new: &mut T, diff: &mut ConfigDiff) {
         let old = self.format_value(old);
@@ -105,9 +124,12 @@ pub(super) trait ValueRule<T>: Sync {
 
     /// Adds the settings in this value to `list`, with their values. `default_value` is the default.
     fn values(&self, path: &str, value: &mut T, default_value: &mut T, list: &mut Vec<SettingValue>) {
+        let parts = self.parts(value);
         let value = self.format_value(value);
         list.push(SettingValue {
             name: path.to_owned(),
+            key: path.to_owned(),
+            parts: (parts != self.parts(default_value)).then_some(parts),
             is_default: value == self.format_value(default_value),
             value,
         });
@@ -323,6 +345,21 @@ impl<C: ConfigSection> ValueRule<C> for SectionRule {
         for setting in C::SETTINGS {
             setting.field.values(&join(path, setting.key), value, default_value, list);
         }
+    }
+}
+
+/// Adds the settings of the table `name` in the list at `path`, such as one host of the hosts.
+pub(super) fn add_named_values<C: ConfigSection>(
+    path: &str,
+    name: &str,
+    table: &mut C,
+    list: &mut Vec<SettingValue>,
+) {
+    let mut values = Vec::new();
+    SectionRule.values("", table, &mut C::default(), &mut values);
+    let prefix = join(path, name);
+    for value in values {
+        list.push(SettingValue { name: join(&prefix, &value.name), key: join(path, &value.key), ..value });
     }
 }
 

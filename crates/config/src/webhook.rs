@@ -16,7 +16,8 @@ use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::named_sections::{NamedSection, SectionNameRule};
 use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, OptionalRule, PathRule};
 use super::setting::{
-    ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SettingSpec, ValueRule, live,
+    ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SettingSpec, ValuePart, ValueRule,
+    live,
 };
 use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
@@ -190,6 +191,10 @@ impl ValueRule<WebhookUrl> for WebhookUrlRule {
 
     fn format_value(&self, value: &WebhookUrl) -> String {
         format!("{}/…", value.origin())
+    }
+
+    fn parts(&self, value: &WebhookUrl) -> Vec<ValuePart> {
+        vec![ValuePart { text: value.full_url().to_owned(), file: None }]
     }
 
     fn compare(

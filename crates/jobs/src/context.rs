@@ -8,6 +8,7 @@ use stentor_runtime::RuntimeHandle;
 use crate::block_lists::BlockListSources;
 use crate::bytestreams::BytestreamProxy;
 use crate::certificates::Keystore;
+use crate::comparison::MemberComparison;
 use crate::domains::{CatalogSync, state_name};
 use crate::expiry_time::ExpiryTimeKeeper;
 use crate::job::JobStatuses;
@@ -23,6 +24,8 @@ pub struct JobContext {
     pub administration: RuntimeHandle,
     /// Changes the stored domains.
     pub catalog_sync: Arc<CatalogSync>,
+    /// The differences between the members of a cluster.
+    pub comparison: Arc<MemberComparison>,
     /// The stored certificates.
     pub keystore: Arc<Keystore>,
     /// Sends events to their receivers.

@@ -7,13 +7,16 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::limits::{ALERT_NAMES_MAX, HEALTH_CHECK_TIMEOUT};
-use crate::{ControlResult, JobContext, certificates, expiry_time, groups, job, providers, push, webhooks};
+use crate::{
+    ControlResult, JobContext, certificates, comparison, expiry_time, groups, job, providers, push, webhooks,
+};
 
 /// The checks of the parts in this crate.
 pub const HEALTH_CHECKS: &[HealthCheck<JobContext>] = &[
     certificates::EXPIRY_HEALTH,
     certificates::DOMAIN_HEALTH,
     expiry_time::HEALTH,
+    comparison::HEALTH,
     groups::HEALTH,
     providers::HEALTH,
     providers::ldap::HEALTH,

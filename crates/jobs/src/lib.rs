@@ -16,6 +16,7 @@
 //! | `expiry_time/` | keeps the time by which all data expires from following a wrong clock (`docs/decisions/0054-clocks.md`) |
 //! | `domains/` | follows and changes the catalog of domains (`docs/decisions/0028-domains.md`) |
 //! | `certificates/` | follows and changes the stored certificates, and orders them by ACME (`docs/decisions/0032-certificates.md`) |
+//! | `comparison/` | compares the settings and the clock of this member with those of the others |
 //! | `providers/` | calls the login providers, and ends the sessions of users who are disabled there (`docs/decisions/0035-login-providers.md`) |
 //! | `providers/ldap/` | synchronises with an LDAP directory |
 //! | `groups/` | reads and changes groups, also for an LDAP directory and an import |
@@ -24,6 +25,7 @@
 pub mod block_lists;
 pub mod bytestreams;
 pub mod certificates;
+pub mod comparison;
 mod context;
 pub mod domains;
 mod error;

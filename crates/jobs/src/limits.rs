@@ -152,6 +152,16 @@ pub(crate) const BLOCK_LIST_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The interval for checking whether a list is due, and whether this member is in charge.
 pub(crate) const BLOCK_LIST_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time between two comparisons with the other members. A reload starts one at once.
+pub(crate) const MEMBER_COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The offset between two members' clocks that gets no alert. Synchronised clocks are far closer, and the codes of a
+/// second factor change every 30 seconds.
+pub(crate) const CLOCK_OFFSET_MAX: Duration = Duration::from_secs(10);
+
+/// The offset between two members' clocks from which the alert is urgent: the condition in `docs/promise.md`.
+pub(crate) const CLOCK_OFFSET_URGENT: Duration = Duration::from_secs(300);
+
 /// Domains, servers or settings that one alert names.
 pub const ALERT_NAMES_MAX: usize = 5;
 

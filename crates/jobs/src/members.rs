@@ -12,6 +12,7 @@ use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use crate::comparison::ComparisonRequest;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, LOADED_USERS_PAGE_SIZE};
 use crate::{ControlError, ControlResult, JobContext};
 
@@ -32,6 +33,8 @@ pub enum MemberAdminRequest {
     Level,
     /// Makes the member apply the changes of the keystore.
     Certificates,
+    /// Requests the member's time and shared settings.
+    Compare(ComparisonRequest),
 }
 
 impl MemberAdminRequest {
@@ -62,6 +65,7 @@ impl JobContext {
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
                 serde_json::to_vec(&count_local_sessions(administration, &accounts.unwrap_or_default()).await)
             }
+            MemberAdminRequest::Compare(request) => serde_json::to_vec(&self.comparison.respond(&request)),
             MemberAdminRequest::Report => serde_json::to_vec(&report.await),
             MemberAdminRequest::Domains => return self.catalog_sync.handle_sync_request().await,
             MemberAdminRequest::Level => serde_json::to_vec(&administration.refresh_level().await.ok()),

@@ -162,6 +162,7 @@ impl RunningServer {
         }
         self.reload_federation(&next);
         jobs.block_lists.configure(&next.block_lists);
+        jobs.comparison.configure(&next);
         services.settings.store(Arc::new(wiring::stream_settings(&next, &table, secret)));
         services.limits.store(Arc::new(wiring::session_limits(&next)));
         services.addresses.set_limits(wiring::address_limits(&next));

@@ -106,10 +106,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         ),
         block_lists: Arc::default(),
         expiry_time_keeper: Arc::default(),
+        comparison: Arc::default(),
         job_statuses: Arc::default(),
         administration,
     };
     jobs.block_lists.configure(&config.block_lists);
+    jobs.comparison.configure(&config);
     wiring::warn_of_certificates(&config, &jobs.keystore);
     let monitor = HealthMonitor::new(jobs.clone());
     let request_handler = Arc::clone(&monitor);
@@ -174,6 +176,9 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
     accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
     accepting.push(tokio::spawn(context.clone().track_members()));
+    if let Some(cluster) = &cluster {
+        accepting.push(tokio::spawn(Arc::clone(&context.comparison).run(runtime.handle(), cluster.clone())));
+    }
     accepting.push(tokio::spawn(context.clone().maintain_name_index()));
     accepting
         .push(tokio::task::spawn_local(process::release_memory_periodically(Arc::clone(&context.services))));

@@ -77,12 +77,19 @@ async fn disks(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     Ok(alerts)
 }
 
+const RESTART_ADVICE: &str = "Restart the server to apply the changed settings";
+
+/// True for the alert about settings that wait for a restart.
+pub(crate) fn is_restart_alert(alert: &HealthAlert) -> bool {
+    alert.text.starts_with(RESTART_ADVICE)
+}
+
 async fn settings(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let waiting = context.process.settings_needing_restart();
     if waiting.is_empty() {
         return Ok(Vec::new());
     }
-    let text = format!("Restart the server to apply the changed settings: {}.", summarize_names(&waiting));
+    let text = format!("{RESTART_ADVICE}: {}.", summarize_names(&waiting));
     Ok(vec![AlertSubject::Settings.warning(text)])
 }
 

@@ -19,6 +19,7 @@ use crate::limits::{
 use crate::{AdminContext, ControlError, OperationResult, registry};
 
 const RECORD_PREFIX: &str = "cluster-member";
+const DISMISS_COMMAND: &str = "stentor cluster dismiss";
 
 /// Reports the members that have crashed.
 pub(super) const HEALTH: HealthCheck<AdminContext> =
@@ -211,13 +212,18 @@ fn change_of_missing(record: &MemberRecord, table: &RoutingTable) -> Option<Reco
     }
 }
 
+/// True for the alert about a member that has crashed.
+pub fn is_crash_alert(alert: &HealthAlert) -> bool {
+    alert.text.contains(DISMISS_COMMAND)
+}
+
 async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let mut alerts = Vec::new();
     for MemberRecord { name, state, .. } in context.absent_members().await {
         if let RecordedState::Crashed(at) = state {
             alerts.push(AlertSubject::Member.warning(format!(
                 "The cluster member {name} has crashed, or was cut off from the database, and is missing since {}. \
-                 Start it again. If it will not return, run `stentor cluster dismiss {name}`.",
+                 Start it again. If it will not return, run `{DISMISS_COMMAND} {name}`.",
                 AdminContext::timestamp(at)
             )));
         }

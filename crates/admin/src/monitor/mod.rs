@@ -22,6 +22,8 @@ use stentor_runtime::RuntimeHandle;
 use tokio::sync::Notify;
 
 pub use alerts::UnreachableServer;
+pub(crate) use alerts::is_restart_alert;
+pub use crashes::is_crash_alert;
 pub(crate) use crashes::{MemberRecord, RecordedState};
 pub(crate) use sampler::{MetricsSample, percentile, slots_by_name};
 pub use stentor_jobs::health::{AlertSubject, HealthAlert};

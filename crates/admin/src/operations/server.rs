@@ -10,7 +10,7 @@ use stentor_runtime::RuntimeHandle;
 use crate::backups::BackupStatus;
 use crate::cli::{CliError, CliSession, duration};
 use crate::limits::SHUTDOWN_TIMEOUT;
-use crate::monitor::{AlertSubject, HealthAlert};
+use crate::monitor::{AlertSubject, HealthAlert, is_restart_alert};
 use crate::{
     AdminContext, AdminRole, Caller, Done, Operation, OperationEffect, OperationMetadata, OperationResult,
     OperationTarget, ServerPhase,
@@ -212,9 +212,7 @@ impl Operation for Reload {
             lines.push("needs a restart:".to_owned());
             lines.extend(waiting.iter().map(line));
         }
-        lines.extend(
-            report.concerns.iter().filter(|alert| alert.subject != AlertSubject::Settings).map(format_alert),
-        );
+        lines.extend(report.concerns.iter().filter(|alert| !is_restart_alert(alert)).map(format_alert));
         lines
     }
 }

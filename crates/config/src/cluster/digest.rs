@@ -1,4 +1,5 @@
-//! A digest of the settings that must be equal on all members.
+//! A digest of the settings without which a member cannot join. Its format is fixed, because members of all
+//! versions compare it. `shared_settings.rs` has all settings that members should share.
 
 use sha2::{Digest, Sha256};
 
@@ -18,9 +19,6 @@ use crate::{Config, DEFAULT_PROFILE};
 /// There is a line for each host, profile, webhook and script, sorted by their bytes. It has `false` if `keep` is off.
 /// The default profile has a line only then. The digest is the same on every platform. A member whose digest differs
 /// from that of the running members is refused.
-///
-/// Limits are not included, so they can be changed member by member. The owner of an account applies its own limits,
-/// and every member accepts what another one has accepted.
 pub fn settings_digest(config: &Config) -> u64 {
     digest(config, &hosts(config))
 }

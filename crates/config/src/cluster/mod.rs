@@ -3,6 +3,7 @@
 mod digest;
 mod files;
 mod rules;
+mod shared_settings;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ pub(super) use files::check as check_files;
 pub use files::{GossipKeyBytes, GossipKeysError, is_signed_by_ca, read_gossip_keys};
 pub use rules::is_label;
 use rules::{AdvertisedAddressRule, DnsLabelRule, UdpAddressRule};
+pub use shared_settings::SharedSettings;
 
 /// The ending of the DNS name in each member's certificate: `NAME.stentor-cluster`.
 pub const MEMBER_DOMAIN: &str = "stentor-cluster";

@@ -3,7 +3,7 @@
 
 use actix_web::rt::time::timeout;
 use askama::Template;
-use stentor_admin::monitor::AlertSubject;
+use stentor_admin::monitor::{AlertSubject, is_crash_alert};
 use stentor_admin::operations::overview::{self, HistoryPoint, MemberOverview, MemberState, ServerOverview};
 use stentor_admin::operations::{announce, cluster, invitations, trace};
 use stentor_admin::{Operation, OperationResult};
@@ -184,7 +184,7 @@ fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBo
         });
         for concern in concerns {
             // A member that has crashed has its own notice.
-            if concern.subject == AlertSubject::Member {
+            if is_crash_alert(concern) {
                 continue;
             }
             if notices.iter().any(|notice| notice.text == sentence(&concern.text)) {

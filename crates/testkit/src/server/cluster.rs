@@ -169,7 +169,18 @@ impl TestCluster {
 
     /// Adds a setting, such as `LOG__FILTER`, for the next start of a member.
     pub fn set(&mut self, name: &str, setting: &str, value: &str) {
-        self.member_mut(name).environment.push((format!("STENTOR__{setting}"), value.to_owned()));
+        self.set_variable(name, &format!("STENTOR__{setting}"), value);
+    }
+
+    /// Adds an environment variable for the next start of a member.
+    pub fn set_variable(&mut self, name: &str, variable: &str, value: &str) {
+        self.member_mut(name).environment.push((variable.to_owned(), value.to_owned()));
+    }
+
+    /// Gives a running member's host these settings, and reloads it. Returns the report of the reload.
+    pub fn reload(&self, name: &str, host_settings: &str) -> Result<Value, String> {
+        self.configure(name, host_settings)?;
+        self.run_json(name, &["reload"])
     }
 
     /// A command that runs `stentor` with a member's configuration.

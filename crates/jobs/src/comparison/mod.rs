@@ -1,0 +1,185 @@
+//! Compares this member with the others: the settings that they should share, and their clocks.
+//!
+//! Each member asks every other one at an interval, and keeps the last response, so that a health check waits for no
+//! link. A member of 0.3.0 does not respond to the request, and is left out.
+
+mod alerts;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use stentor_config::{Config, SharedSettings};
+use stentor_engine::MemberId;
+use stentor_runtime::RuntimeHandle;
+use stentor_runtime::cluster::{ClusterHandle, MemberStatus};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::JobContext;
+use crate::health::{HealthAlert, HealthCheck, HealthScope};
+use crate::limits::MEMBER_COMPARISON_INTERVAL;
+use crate::members::MemberAdminRequest;
+
+/// Reports the differences between members.
+pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
+    scope: HealthScope::Process,
+    run: |context| Box::pin(std::future::ready(Ok(context.comparison.alerts()))),
+};
+
+/// This member's knowledge of the settings and clocks of all members.
+#[derive(Default)]
+pub struct MemberComparison {
+    state: Mutex<ComparisonState>,
+    wakeup: Notify,
+}
+
+#[derive(Default)]
+struct ComparisonState {
+    own: ComparedMember,
+    others: BTreeMap<u64, ComparedMember>,
+    /// True if the other members were not told of this member's last configuration yet.
+    has_changed: bool,
+}
+
+#[derive(Clone, Default)]
+struct ComparedMember {
+    name: String,
+    settings: Arc<SharedSettings>,
+    /// The digest of `settings`.
+    digest: u64,
+    /// The milliseconds by which its clock is ahead of this member's.
+    clock_offset: i64,
+}
+
+/// The request for a member's settings and time.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ComparisonRequest {
+    /// The digest of the settings that the sender expects.
+    expected: u64,
+    /// True if the sender's own settings have changed, so that the recipient should ask for them now.
+    has_changed: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ComparisonResponse {
+    /// Milliseconds since 1970 UTC.
+    time: u64,
+    /// `None` if they are the expected ones.
+    settings: Option<SharedSettings>,
+}
+
+impl MemberComparison {
+    /// Records the configuration in force, at the start and after each reload. It reads files.
+    pub fn configure(&self, config: &Config) {
+        let Some(cluster) = &config.cluster else { return };
+        let settings = Arc::new(SharedSettings::new(config));
+        let digest = settings.digest();
+        let mut state = self.state.lock();
+        state.own = ComparedMember { name: cluster.name.clone(), settings, digest, clock_offset: 0 };
+        state.has_changed = true;
+        self.wakeup.notify_one();
+    }
+
+    /// Compares the members, and logs each new difference, until the future is dropped.
+    pub async fn run(self: Arc<Self>, runtime_handle: RuntimeHandle, cluster: ClusterHandle) {
+        let mut logged = Vec::new();
+        while let Some(status) = cluster.status().await {
+            let mut others = status.members;
+            others.retain(|other| Some(other.member) != status.member);
+            let has_changed = {
+                let mut state = self.state.lock();
+                state.others.retain(|id, _| others.iter().any(|other| other.member == *id));
+                std::mem::take(&mut state.has_changed)
+            };
+            others.retain(|other| other.is_linked);
+            let requests: Vec<_> =
+                others.iter().map(|other| self.ask(&runtime_handle, other, has_changed)).collect();
+            join_all(requests).await;
+            let alerts = self.alerts();
+            for alert in alerts.iter().filter(|alert| !logged.contains(*alert)) {
+                tracing::warn!(
+                    reason = alert.text,
+                    "the cluster members differ; the reason field says what to do"
+                );
+            }
+            if alerts.is_empty() && !logged.is_empty() {
+                tracing::info!("the settings and clocks of the cluster members agree again");
+            }
+            logged = alerts;
+            // Either is a reason for the next round.
+            let _ = timeout(MEMBER_COMPARISON_INTERVAL, self.wakeup.notified()).await;
+        }
+    }
+
+    /// Updates the knowledge of a member. If it does not respond, the last knowledge stays.
+    async fn ask(&self, runtime_handle: &RuntimeHandle, member: &MemberStatus, has_changed: bool) {
+        let mut known = {
+            let state = self.state.lock();
+            let equal = || ComparedMember { name: member.name.to_string(), ..state.own.clone() };
+            state.others.get(&member.member).cloned().unwrap_or_else(equal)
+        };
+        let request = MemberAdminRequest::Compare(ComparisonRequest { expected: known.digest, has_changed });
+        let sent = JobContext::now();
+        let mut responses =
+            runtime_handle.request_each(vec![(MemberId(member.member), request.encode())]).await;
+        let received = JobContext::now();
+        let response = responses.pop().flatten().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let Some(ComparisonResponse { time, settings }) = response else { return };
+        known.clock_offset = clock_offset(known.clock_offset, sent, time, received);
+        if let Some(settings) = settings {
+            known.digest = settings.digest();
+            known.settings = Arc::new(settings);
+        }
+        self.state.lock().others.insert(member.member, known);
+    }
+
+    /// Handles the request of another member.
+    pub(crate) fn respond(&self, request: &ComparisonRequest) -> ComparisonResponse {
+        if request.has_changed {
+            self.wakeup.notify_one();
+        }
+        let own = self.state.lock().own.clone();
+        let settings = (own.digest != request.expected).then(|| SharedSettings::clone(&own.settings));
+        ComparisonResponse { time: JobContext::now(), settings }
+    }
+
+    fn alerts(&self) -> Vec<HealthAlert> {
+        let state = self.state.lock();
+        let own = state.own.clone();
+        let mut others: Vec<_> = state.others.values().cloned().collect();
+        drop(state);
+        others.sort_by(|one, other| one.name.cmp(&other.name));
+        [alerts::settings_alerts(&own, &others), alerts::clock_alerts(&own, &others)].concat()
+    }
+}
+
+/// The offset of a clock that showed `theirs` at some moment between `sent` and `received`. That only confines the offset
+/// to a range, and the result is the value in it that is nearest to the previous one, which begins as zero. A slow link or
+/// a pause of either member widens the range, so it never creates an offset.
+fn clock_offset(previous: i64, sent: u64, theirs: u64, received: u64) -> i64 {
+    let offset_at = |ours: u64| theirs.wrapping_sub(ours).cast_signed();
+    previous.max(offset_at(received)).min(offset_at(sent))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delays_neither_create_nor_hide_a_clock_offset() {
+        for (case, previous, sent, theirs, received, expected) in [
+            ("quick", 0, 1_000, 1_001, 1_002, 0),
+            ("slow request, or they paused before reading the clock", 0, 1_000, 61_000, 61_001, 0),
+            ("slow response, or we paused", 0, 1_000, 1_001, 61_000, 0),
+            ("ahead", 0, 1_000, 601_001, 1_002, 599_999),
+            ("behind", 0, 601_000, 1_001, 601_002, -599_999),
+            ("ahead and slow", 12_000, 1_000, 13_001, 5_000, 12_000),
+            ("corrected", 600_000, 1_000, 1_001, 1_002, 1),
+        ] {
+            assert_eq!(clock_offset(previous, sent, theirs, received), expected, "{case}");
+        }
+    }
+}
