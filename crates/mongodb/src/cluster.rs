@@ -8,6 +8,7 @@
 //! | `version`, `table` | the version of the routing table, and the rest of it as JSON |
 //! | `leases` | for each member's id, its `counter`, and the id of its last `renewal` |
 //! | `alone` | the revision with which a server without a cluster has opened the store |
+//! | `standalone_lease` | the `counter` of that server's lease, and the name of a member that was `refused` |
 //! | `fence` | the writers that the last change must still stop, see `fence.rs` |
 //! | `name`, `secret` | the name of the cluster, and the secret of its servers |
 //! | `restoring` | present while a restore is unfinished |

@@ -7,7 +7,7 @@
 //! - `lane.rs`: commits a batch in one part for each shard. `shard_writer.rs`: the transaction of a part. `plan.rs`:
 //!   the statements for an owner's writes. `heads.rs`: the lanes' cache of owner states.
 //! - `register.rs`: leases and the routing table. `cluster.rs`: their document. `fence.rs`: stops the previous owners
-//!   of slots.
+//!   of slots. `standalone_lease.rs`: the lease of a server without a cluster.
 //! - `reader.rs`, `export.rs`, `sweeper.rs`: the reading side, and erasure. `lookups.rs`: batched reads of many owners.
 //! - `connection.rs`: the driver, behind calls that block. `error.rs`: the errors after which a retry makes sense.
 //!   `routers.rs`: avoids routers that do not reach the shards.
@@ -34,6 +34,7 @@ mod register;
 mod routers;
 mod setup;
 mod shard_writer;
+mod standalone_lease;
 mod store;
 mod sweeper;
 

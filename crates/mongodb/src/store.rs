@@ -23,7 +23,7 @@ use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend, StoreErr
 
 /// A store in MongoDB. Clones share their connections. All calls block.
 #[derive(Clone)]
-pub struct MongoStore(Arc<MongoContext>);
+pub struct MongoStore(pub(crate) Arc<MongoContext>);
 
 /// The state that all handles, lanes and readers of a server share.
 pub(crate) struct MongoContext {

@@ -84,6 +84,7 @@ mod restore_lanes;
 mod row;
 pub mod rules;
 mod simulated_disk;
+mod standalone_lease;
 mod store;
 mod sweeper;
 mod writer;
@@ -106,6 +107,7 @@ pub use register::{ClusterRegister, LaneId, SharedStore, remove_stopped_members}
 pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, restore, verify};
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;
+pub use standalone_lease::{StandaloneLease, StandaloneLeaseState, remove_stopped_standalone};
 pub use store::{
     CommitListener, CommitResult, QueryRequest, StorageEngine, Store, StoreConfig, StoreOpenError, WriteCork,
     open_backend,

@@ -11,6 +11,13 @@ pub const VALUE_BYTES_MAX: usize = 17 * 1024 * 1024;
 pub const COMPRESSED_ENTRY_BYTES_MAX: usize = 64 * 1024;
 /// The highest id of a log entry. Engines with signed numbers must be able to store it, and the next one.
 pub const LOG_ID_MAX: u64 = (1 << 63) - 2;
+/// The time between two renewals of a single server's lease. Only a member that starts reads it, so it can be long.
+pub const STANDALONE_LEASE_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+/// The readings without a renewal after which a single server counts as stopped. They outlast its restart. The first
+/// member of a new cluster waits that long, once.
+pub const STANDALONE_LEASE_READINGS: u32 = 4;
+/// The renewals that prove a single server alive. One may have been in flight when it was killed.
+pub const STANDALONE_LEASE_RENEWALS_MIN: u32 = 2;
 /// Write sets that wait for the writer. The limit is some seconds of full load, so refusals are rare.
 pub const SETS_WAITING_MAX: usize = 16_384;
 /// The bytes of the values in the write sets that wait for the writer.

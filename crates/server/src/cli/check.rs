@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_config::{Config, ConfigDiagnostics, ListenerInfo, StoreEngine, settings_digest};
-use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, pooler_problem};
+use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, old_primaries, pooler_problem};
 
 use super::source::ConfigSource;
 use crate::wiring;
@@ -96,6 +96,15 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     }
     let database = wiring::database(&config).map_err(|error| unavailable(error.to_string()))?;
     let member = config.cluster.as_ref().map(|member| member.name.as_str());
+    let old = old_primaries(&database).map_err(|error| unavailable(error.to_string()))?;
+    if !old.is_empty() {
+        let message = format!(
+            "an old primary from before the last failover still accepts writes: {}. A server that cannot reach the \
+             new primary would use its old data. Stop it, or make it a standby of the new primary",
+            Vec::from_iter(old).join(", ")
+        );
+        return Err(CliError::new(ControlErrorKind::Refused, message));
+    }
     let budget =
         ConnectionBudget::query(&database, member).map_err(|error| unavailable(error.to_string()))?;
     let durability = DurabilitySettings::query(&database);

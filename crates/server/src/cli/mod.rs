@@ -140,7 +140,7 @@ fn run_server(source: ConfigSource, output: &CliOutput) -> Result<(), CliError> 
     // The log has the error, so it is not printed a second time.
     tracing::error!(%error, "the server has to stop; fix the cause in the error field, and start it again");
     let is_logged = tracing::enabled!(Level::ERROR) && !output.is_json;
-    Err(CliError::new(error.kind(), if is_logged { String::new() } else { error.to_string() }))
+    Err(CliError::with_kind(error.kind(), if is_logged { String::new() } else { error.to_string() }))
 }
 
 fn run_cluster(command: ClusterCommand, output: &CliOutput) -> Result<(), CliError> {

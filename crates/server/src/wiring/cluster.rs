@@ -24,6 +24,7 @@ use super::level;
 use super::ports::listen_hint;
 use super::secret::{proposed_secret, secret};
 use super::settings::{self, identity};
+use super::standalone_lease;
 use crate::limits::{LEASE_CHECK_INTERVAL, LEAVE_TIMEOUT, STOP_RECORD_TIMEOUT};
 
 /// The store, membership and secret that the runtime needs to start.
@@ -64,8 +65,11 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
         if name.is_some() {
             level::refuse_if_old(&*settings)?;
         }
-        let database = settings.open()?;
+        let mut database = settings.open()?;
         database.check_complete()?;
+        if let Some(name) = &name {
+            standalone_lease::refuse_if_held(&mut *database, name)?;
+        }
         claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
         let secret = database.secret(offered)?;
         settings.warn_of_connections(name.as_deref());
@@ -74,10 +78,12 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     });
     let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
-        let store =
-            run_blocking(move || level::raise_if_old(Store::from_backend(database.standalone_backend()?)?))
-                .await??;
-        return Ok(StartupState::new(store, secret, None));
+        let store = run_blocking(move || {
+            let backend = database.standalone_backend()?;
+            standalone_lease::hold(database)?;
+            level::raise_if_old(Store::from_backend(backend)?)
+        });
+        return Ok(StartupState::new(store.await??, secret, None));
     };
     let (database, salt) =
         run_blocking(move || stentor_jobs::domains::salt(&*database).map(|salt| (database, salt)))

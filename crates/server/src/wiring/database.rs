@@ -2,7 +2,7 @@
 
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::FormatLevel;
-use stentor_store::{ClusterRegister, SharedStore, StoreBackend, StoreSecret};
+use stentor_store::{ClusterRegister, SharedStore, StandaloneLease, StoreBackend, StoreSecret};
 
 use super::error::UnusableFileError;
 
@@ -25,7 +25,7 @@ pub(crate) trait DatabaseConnector: Send {
 }
 
 /// An open database. All calls block.
-pub(crate) trait SharedDatabase: SharedStore {
+pub(crate) trait SharedDatabase: SharedStore + StandaloneLease {
     /// The store of a server without a cluster. It locks out every other such server, and is refused if there are
     /// members.
     fn standalone_backend(&self) -> Result<Box<dyn StoreBackend>, BoxedDatabaseError>;

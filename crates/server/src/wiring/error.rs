@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use stentor_admin::ControlErrorKind;
+use stentor_admin::cli::CliErrorKind;
 use stentor_admin::socket::ControlBindError;
 use stentor_cluster::MembershipEnd;
 use stentor_engine::FormatLevel;
@@ -67,6 +68,13 @@ pub(crate) enum ServeError {
              run `stentor check` on each"
     )]
     SettingMismatch(ClusterJoinError, String),
+    /// A single server runs on the database of this member.
+    #[error(
+        "cluster: a single server is running on this database, so the member {0} does not join. Nothing was \
+         changed. If {0} was removed from the cluster, disable its service. To form a cluster, stop the single \
+         server first"
+    )]
+    SingleServerRuns(String),
     /// The stored domains cannot be read, or the configuration does not fit them.
     #[error("domains: {0}")]
     Domains(String),
@@ -126,8 +134,10 @@ pub(crate) enum ServeError {
 
 impl ServeError {
     /// The machine-readable kind of this error.
-    pub(crate) fn kind(&self) -> ControlErrorKind {
-        match self {
+    pub(crate) fn kind(&self) -> CliErrorKind {
+        CliErrorKind::Refused(match self {
+            // systemd does not retry after this kind. A member that did would join once the single server is stopped.
+            Self::SingleServerRuns(_) => return CliErrorKind::Configuration,
             Self::Control(ControlBindError::Running { .. }) => ControlErrorKind::Conflict,
             Self::Data { source, .. }
             | Self::Listen { source, .. }
@@ -153,7 +163,7 @@ impl ServeError {
             | Self::Http(_)
             | Self::Runtime(_)
             | Self::Signals(_) => ControlErrorKind::Fault,
-        }
+        })
     }
 }
 

@@ -25,6 +25,7 @@ mod scripts;
 mod secret;
 mod served;
 mod settings;
+mod standalone_lease;
 #[cfg(test)]
 mod tests;
 mod uploads;

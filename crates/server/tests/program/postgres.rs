@@ -206,20 +206,33 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
     assert!(!folder.join("data/secret").exists(), "it is in the database");
 }
 
-/// The first server has to stop, and a new start explains why.
+/// Once the single server has crashed, the member joins, and a new start of that server explains why it cannot.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn single_server_stops_when_a_member_joins() {
+fn member_does_not_stop_a_single_server() {
     let postgres = TestDatabase::postgres();
     let one = initialised();
     let other = with_certificates();
     let mut first = ServerProcess::spawn(&mut on(&postgres, one.path(), &["serve"], &[]));
     first.wait_for("ready");
+    let refused = on(&postgres, other.path(), &["serve"], MEMBER).output().expect("it runs");
+    let why = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(3), "systemd must not retry: {why}");
+    assert!(
+        why.contains("a single server is running on this database, so the member a does not join"),
+        "{why}"
+    );
+    assert_eq!(
+        first.wait_for("refused a cluster member that started on this server's database")["name"],
+        "a"
+    );
+    assert!(run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+
+    first.signal(Signal::KILL);
+    first.wait_for_exit();
     let mut second = ServerProcess::spawn(&mut on(&postgres, other.path(), &["serve"], MEMBER));
     second.wait_for("ready");
-    let added = run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]);
-    assert!(!added.status.success());
-    assert_ne!(first.process.child().wait().expect("it ends").code(), Some(0));
+    assert!(run(other.path(), &["user", "show", "a@example.org"]).status.success());
     let third = on(&postgres, one.path(), &["serve"], &[]).output().expect("it runs");
     assert_eq!(third.status.code(), Some(1));
     let why = String::from_utf8_lossy(&third.stderr);
@@ -261,6 +274,46 @@ fn single_server_continues_on_a_promoted_standby() {
     assert!(add("lost@example.org"));
     assert!(run(folder, &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+/// The old primary is started again after a failover, and the URL names it first. Its commits would wait for ever.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn restarted_member_avoids_and_names_an_old_primary() {
+    let first = TestDatabase::postgres();
+    let second = first.standby().expect("the first one runs too");
+    set(&first, "synchronous_standby_names", "walreceiver");
+    let folder = with_certificates();
+    let folder = folder.path();
+    let [old, new] = [&first, &second].map(|server| server.url.split(['@', '/']).nth(3).expect("a port"));
+    let url = format!("postgresql://stentor@{old},{new}/postgres");
+    let settings = [MEMBER, &[("STENTOR__STORE__URL", url.as_str())]].concat();
+    let check = || on(&first, folder, &["check", "database"], &settings).output().expect("it runs");
+    let mut server = ServerProcess::spawn(&mut on(&first, folder, &["serve"], &settings));
+    server.wait_for("ready");
+    assert!(run(folder, &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+    assert!(check().status.success());
+    server.signal(Signal::KILL);
+    server.wait_for_exit();
+    for (how, folders) in [
+        ("part", &[&second.folder, &first.folder][..]),
+        ("promote", &[&second.folder]),
+        ("restart", &[&first.folder]),
+    ] {
+        assert!(Command::new(SCRIPT).arg(how).args(folders).status().expect("it runs").success(), "{how}");
+    }
+
+    let mut server = ServerProcess::spawn(&mut on(&first, folder, &["serve"], &settings));
+    assert_eq!(server.wait_for("an old primary of the database still accepts writes")["host"], old);
+    server.wait_for("ready");
+    assert!(run(folder, &["user", "show", "a@example.org"]).status.success());
+    assert!(run(folder, &["user", "add", "b@example.org", "--password", "secret"]).status.success());
+    let checked = check();
+    let why = String::from_utf8_lossy(&checked.stderr);
+    assert!(
+        checked.status.code() == Some(1) && why.contains(&format!("still accepts writes: {old}.")),
+        "{why}"
+    );
 }
 
 /// A machine without a server only reads the database, so the running server must stay connected.

@@ -12,7 +12,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
-use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
+use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// The settings for the connection to the database. Its `Debug` does not show the password.
@@ -202,7 +202,6 @@ impl PostgresContext {
         if let Some(password) = &config.password {
             settings.password(password);
         }
-        settings.target_session_attrs(TargetSessionAttrs::ReadWrite);
         settings.tcp_user_timeout(STATEMENT_TIMEOUT);
         let is_tls = config.is_tls.or(verification.map(|verification| verification != TlsVerification::Off));
         let is_tls = is_tls.unwrap_or_else(|| !hosts(&parsed).iter().all(is_local));

@@ -1,19 +1,22 @@
-//! Connects to the database. It may have several hosts, and a host several addresses. The next one is tried as soon
-//! as the last one has refused, or was silent for a moment. The first that accepts writes is used.
+//! Connects to a host of the database. It may have several addresses. The next one is tried as soon as the last one has
+//! refused, or was silent for a moment. The first that accepts writes is used.
 
 use super::config::PostgresContext;
 use super::error::DatabaseError;
+use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::error::Error as _;
+use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_postgres::config::Host;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Config, Connection, Error, Socket};
+use tokio_postgres::{Client, Config, Connection, Error, SimpleQueryMessage, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// How long an address may be silent before the next one is tried as well.
@@ -34,19 +37,31 @@ pub(super) struct PostgresEndpoint {
     pub(super) port: u16,
 }
 
-/// Connects to the first host that accepts writes, and returns its position in the URL. It begins with the host that
-/// was the primary last time.
-pub(super) async fn connect(context: &PostgresContext) -> Result<(usize, RawConnection), DatabaseError> {
-    let hosts = context.endpoints.iter().enumerate().cycle().skip(context.primary.first_host());
-    let hosts = hosts.take(context.endpoints.len());
-    let with = async |config| {
-        let to_host = async |(host, endpoint)| Ok((host, connect_host(context, config, endpoint).await?));
-        first(hosts.clone().map(to_host)).await
-    };
+impl fmt::Display for PostgresEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.host {
+            Host::Tcp(name) if name.contains(':') => write!(f, "[{name}]:{}", self.port),
+            Host::Tcp(name) => write!(f, "{name}:{}", self.port),
+            Host::Unix(path) => write!(f, "{}:{}", path.display(), self.port),
+        }
+    }
+}
+
+/// Connects to the first host that accepts writes.
+pub(super) async fn connect_any(context: &PostgresContext) -> Result<RawConnection, DatabaseError> {
+    first(context.endpoints.iter().map(|endpoint| connect(context, endpoint))).await
+}
+
+/// Connects to a host, if it accepts writes.
+pub(super) async fn connect(
+    context: &PostgresContext,
+    endpoint: &PostgresEndpoint,
+) -> Result<RawConnection, DatabaseError> {
+    let with = async |config| connect_host(context, config, endpoint).await;
     let (config, verbatim) = context.configs();
     match (with(&config).await, &verbatim) {
-        // The blanks or quotes in the password file may belong to the password. Another host may have failed for
-        // another reason, so the kind of the error is no guide.
+        // The blanks or quotes in the password file may belong to the password. Another address may have failed
+        // for another reason, so the kind of the error is no guide.
         (Err(error), Some(verbatim)) => with(verbatim).await.map_err(|other| combine_errors(error, &other)),
         (raw_connection, _) => raw_connection,
     }
@@ -85,7 +100,7 @@ async fn open(
     address: Option<SocketAddr>,
 ) -> Result<RawConnection, DatabaseError> {
     let error = match config.connect(context.tls.clone()).await {
-        Ok(raw_connection) => return Ok(raw_connection),
+        Ok(raw_connection) => return require_writes(raw_connection).await,
         Err(error) => error,
     };
     if let Some(address) = address
@@ -99,6 +114,24 @@ async fn open(
         ));
     }
     Err(DatabaseError::from(&error))
+}
+
+/// Closes the connection to a standby. The driver's own check would drop it without a goodbye, which the standby would
+/// log at each survey of the hosts.
+async fn require_writes((client, mut connection): RawConnection) -> Result<RawConnection, DatabaseError> {
+    let response =
+        match select(pin!(client.simple_query("SHOW transaction_read_only")), &mut connection).await {
+            Either::Left((response, _)) => response.map_err(|error| DatabaseError::from(&error))?,
+            Either::Right(_) => return Err(DatabaseError::Unknown("connection closed".to_owned())),
+        };
+    let is_on = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if matches!(row.try_get(0), Ok(Some("on"))));
+    if !response.iter().any(is_on) {
+        return Ok((client, connection));
+    }
+    drop(client);
+    // The result only says how the connection has ended.
+    let _ = connection.await;
+    Err(DatabaseError::Unknown("the database does not allow writes".to_owned()))
 }
 
 /// True if the driver reported a server without TLS. It does so for any response but "yes".
@@ -148,7 +181,8 @@ async fn first<T>(
     }
 }
 
-fn combine_errors(one: DatabaseError, other: &DatabaseError) -> DatabaseError {
+/// The error of two failed attempts. It is permanent only if both are.
+pub(super) fn combine_errors(one: DatabaseError, other: &DatabaseError) -> DatabaseError {
     let reason = if one == *other { one.to_string() } else { format!("{one}; {other}") };
     if one.is_permanent() && other.is_permanent() {
         DatabaseError::Permanent(reason)
@@ -171,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_host_falls_back_to_the_next() {
+    fn unavailable_address_falls_back_to_the_next() {
         let transient = || DatabaseError::Transient("passes".to_owned());
         let permanent = || DatabaseError::Permanent("final".to_owned());
         let fails = |error| -> ConnectAttempt { Box::pin(ready(Err(error))) };

@@ -32,7 +32,7 @@ impl ExternalDatabase {
             location: context.location.clone(),
             reason: error.to_string(),
         };
-        let (_, (client, connection)) = runtime.block_on(dial::connect(&context)).map_err(failed)?;
+        let (client, connection) = runtime.block_on(dial::connect_any(&context)).map_err(failed)?;
         runtime.spawn(connection);
         let database = Self { client, runtime, location: context.location.clone() };
         database.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL statement_timeout = 0")?;

@@ -5,14 +5,14 @@
 //!   `docs/decisions/0012-postgresql.md` explains why this is safe.
 //! - `statement.rs`: the parts of that statement that a batch needs. `rows.rs`: turns a batch into parameters.
 //! - `lane.rs`, `reader.rs`, `export.rs`, `restore.rs`, `sweeper.rs`: the backend. `register.rs`: leases and the
-//!   routing table.
+//!   routing table. `standalone_lease.rs`: the lease of a server without a cluster.
 //! - `migrate.rs`: creates the tables, and migrates old ones. `level.rs`: reads and raises the format level.
 //! - `select.rs`: one statement for the queries of many owners. `queries.rs`: runs it, and isolates a query that fails.
 //! - `lane_progress.rs`: the last acknowledged batch of each lane. `connections.rs`: how many connections are needed.
-//! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to one of several hosts.
+//! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to a host.
 //!   `config.rs`: the address and TLS settings. `error.rs`: the errors after which a retry makes sense.
-//! - `primary.rs`: keeps the connections on the newest primary. `durability.rs`: finds settings of the database that
-//!   would lose commits.
+//! - `primary.rs`: keeps the connections on the newest primary. `old_primaries.rs`: finds the ones before it.
+//!   `durability.rs`: finds settings of the database that would lose commits.
 //!
 //! Every lane, reader and handle has its own connection, which is opened when it is first needed.
 
@@ -28,6 +28,7 @@ mod lane_progress;
 mod level;
 mod migrate;
 mod names;
+mod old_primaries;
 mod owner_index;
 mod pooler;
 mod primary;
@@ -38,6 +39,7 @@ mod restore;
 mod rows;
 mod select;
 mod session;
+mod standalone_lease;
 mod statement;
 mod sweeper;
 
@@ -45,6 +47,7 @@ pub use config::{PostgresConfig, PostgresOpenError};
 pub use connections::ConnectionBudget;
 pub use durability::DurabilitySettings;
 pub use external::{ExternalDatabase, TextRows};
+pub use old_primaries::old_primaries;
 pub use pooler::pooler_problem;
 
 use crate::backend::{StoreBackend, StoreError};
@@ -74,6 +77,7 @@ impl PostgresStore {
     /// The URL or the CA file is invalid, the database failed, or its tables are too new ([`PostgresOpenError`]).
     pub fn open(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
         let context = Arc::new(PostgresContext::from_config(config)?);
+        run_blocking(|| old_primaries::watch(&context))?;
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
         run_blocking(|| migrate::run(&mut session, &context))?;
         Ok(Self { target: context, register: Some(session) })
@@ -210,6 +214,16 @@ impl PostgresStore {
         if kept == cluster { Ok(()) } else { Err(PostgresOpenError::OtherCluster(kept)) }
     }
 
+    /// The connection for leases and the routing table.
+    fn register_session(&mut self) -> std::io::Result<&mut PostgresSession> {
+        Ok(match &mut self.register {
+            Some(session) => session,
+            empty => {
+                empty.insert(PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?)
+            }
+        })
+    }
+
     fn database_error(&self, error: &DatabaseError) -> PostgresOpenError {
         PostgresOpenError::Database { location: self.target.location.clone(), reason: error.to_string() }
     }
@@ -248,14 +262,10 @@ impl fmt::Debug for PostgresStore {
 
 impl ClusterRegister for PostgresStore {
     fn request(&mut self, request: &RegistryRequest) -> RegistryResponse {
-        let session = match &mut self.register {
-            Some(session) => session,
-            empty => match PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register) {
-                Ok(session) => empty.insert(session),
-                Err(error) => return RegistryResponse::Failed(error.to_string()),
-            },
-        };
-        run_blocking(|| register::handle_request(session, request))
+        match self.register_session() {
+            Ok(session) => run_blocking(|| register::handle_request(session, request)),
+            Err(error) => RegistryResponse::Failed(error.to_string()),
+        }
     }
 
     fn try_clone(&self) -> Option<Box<dyn ClusterRegister>> {

@@ -1,8 +1,9 @@
 //! Keeps all connections of a store on the newest primary.
 //!
-//! A primary that hung through a failover wakes up as a primary. Its commits wait for a standby that has left it, but
-//! it serves reads with old data. Each promotion starts a higher *timeline* (PostgreSQL, "Continuous Archiving"). So a
-//! store that has seen one timeline uses no connection to a lower one.
+//! A primary that hung through a failover, or is started again after it, is still a primary. Its commits wait for a
+//! standby that has left it, but it serves reads with old data. Each promotion starts a higher *timeline* (PostgreSQL,
+//! "Continuous Archiving"). So a store that has seen one timeline uses no connection to a lower one, and it asks all
+//! hosts for theirs at its start and after each failure. `old_primaries.rs` also asks them in between.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -41,7 +42,8 @@ pub(super) struct PrimaryTracker(Mutex<PrimaryState>);
 #[derive(Default)]
 struct PrimaryState {
     timeline: WalTimeline,
-    first_host: usize,
+    /// The position of its host in the URL. `None` at the start, and after a failure.
+    host: Option<usize>,
     /// The first refusal since the last accepted connection.
     refused: Option<Instant>,
 }
@@ -51,9 +53,14 @@ impl PrimaryTracker {
         self.0.lock()
     }
 
-    /// The position in the URL of the host to try first. It may be one behind the last host.
-    pub(super) fn first_host(&self) -> usize {
-        self.known().first_host
+    /// The position in the URL of the host in use. `None` if all hosts must be asked.
+    pub(super) fn host(&self) -> Option<usize> {
+        self.known().host
+    }
+
+    /// Records that a connection has failed, which may be the beginning of a failover.
+    pub(super) fn forget_host(&self) {
+        self.known().host = None;
     }
 
     /// Records a new connection to the host at this position. Returns false if it must not be used.
@@ -63,11 +70,18 @@ impl PrimaryTracker {
         if timeline < primary_state.timeline
             && now.duration_since(*primary_state.refused.get_or_insert(now)) < OLD_TIMELINE_TIMEOUT
         {
-            primary_state.first_host = host + 1;
             return false;
         }
-        *primary_state = PrimaryState { timeline, first_host: host, refused: None };
+        *primary_state = PrimaryState { timeline, host: Some(host), refused: None };
         true
+    }
+
+    /// Records a primary that no connection uses. If it is the newest, the connections move to it.
+    pub(super) fn on_primary_seen(&self, host: usize, timeline: WalTimeline) {
+        let mut primary_state = self.known();
+        if timeline > primary_state.timeline {
+            *primary_state = PrimaryState { timeline, host: Some(host), refused: None };
+        }
     }
 
     /// True if another primary has replaced that of an open connection.
@@ -84,17 +98,17 @@ mod tests {
     fn lower_timeline_is_refused_until_only_it_remains() {
         let start = Instant::now();
         let primary = PrimaryTracker::default();
-        for (second, host, timeline, is_admitted, first_host) in [
+        for (second, host, timeline, is_admitted, host_in_use) in [
             (0, 0, Some(1), true, 0),
             (1, 2, Some(2), true, 2),
-            (2, 0, Some(1), false, 1),
+            (2, 0, Some(1), false, 2),
             (3, 2, None, true, 2),
-            (100, 0, Some(1), false, 1),
-            (159, 0, Some(1), false, 1),
+            (100, 0, Some(1), false, 2),
+            (159, 0, Some(1), false, 2),
             (160, 0, Some(1), true, 0),
         ] {
             let found = primary.admit(host, timeline.map(WalTimeline), start + Duration::from_secs(second));
-            assert_eq!((found, primary.first_host()), (is_admitted, first_host), "{second}");
+            assert_eq!((found, primary.host()), (is_admitted, Some(host_in_use)), "{second}");
         }
         assert!(!primary.has_replaced(Some(WalTimeline(1))));
     }

@@ -3,10 +3,12 @@
 //! It has its own runtime, which runs only during a call. There is nothing to do between calls.
 
 use super::config::PostgresContext;
-use super::dial::{self, RawConnection};
+use super::dial::{self, PostgresEndpoint, RawConnection};
 pub(super) use super::error::DatabaseError;
 use super::migrate;
 use super::primary::WalTimeline;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -15,12 +17,15 @@ use std::time::{Duration, Instant};
 use stentor_engine::Backoff;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{JoinHandle, yield_now};
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 use tokio_postgres::error::Severity;
 use tokio_postgres::{AsyncMessage, Client, Error, Statement};
 
 /// The longest time to open a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a connection to a primary waits for the other hosts, of which one may be a newer primary. A host that hangs
+/// prolongs a failover by this time.
+const OTHER_HOSTS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a member may pause in the middle of a change. This is less than the duration of a lease.
 const IDLE_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pauses between attempts.
@@ -56,7 +61,7 @@ pub(super) struct PostgresConnection {
     pub(super) client: Client,
     statements: HashMap<&'static str, Statement>,
     driver: JoinHandle<()>,
-    timeline: Option<WalTimeline>,
+    pub(super) timeline: Option<WalTimeline>,
     /// True if the database has sent a warning since the last check.
     is_warned: Arc<AtomicBool>,
     /// Counts the prepared statements that are run. `None` for the register, which neither reads nor commits rows.
@@ -103,7 +108,7 @@ impl PostgresConnection {
 
     /// Closes the connection, and notifies the server unless it is unresponsive. So an unfinished transaction ends,
     /// and releases its locks.
-    async fn close(self) {
+    pub(super) async fn close(self) {
         let Self { client, mut driver, .. } = self;
         drop(client);
         if timeout(CLOSE_TIMEOUT, &mut driver).await.is_err() {
@@ -150,6 +155,7 @@ impl PostgresSession {
             }
             Err(error) if error.is_permanent() => {}
             Err(error) => {
+                self.target.primary.forget_host();
                 let (count, since) = self.failures.get_or_insert((0, began));
                 *count = count.saturating_add(1);
                 if *count >= OUTAGE_FAILURES {
@@ -177,6 +183,7 @@ impl PostgresSession {
             }
             if connection.as_ref().is_some_and(|connection| connection.client.is_closed()) {
                 *connection = None;
+                target.primary.forget_host();
             }
             if let Some(old) =
                 connection.take_if(|connection| target.primary.has_replaced(connection.timeline))
@@ -266,28 +273,78 @@ impl PostgresRetry {
     }
 }
 
-async fn connect(
+/// Connects to one host, if it is a primary.
+pub(super) async fn connect_host(
     context: &PostgresContext,
+    endpoint: &PostgresEndpoint,
     purpose: ConnectionPurpose,
 ) -> Result<PostgresConnection, DatabaseError> {
     let connecting = async {
         let count = (purpose != ConnectionPurpose::Register).then(|| Arc::clone(&context.statements));
-        let (host, opened) = dial::connect(context).await?;
-        let mut connection = PostgresConnection::new(opened, count);
+        let mut connection = PostgresConnection::new(dial::connect(context, endpoint).await?, count);
         configure(&connection.client, context, purpose).await.map_err(|error| DatabaseError::from(&error))?;
         connection.timeline =
             WalTimeline::query(&connection.client).await.map_err(|error| DatabaseError::from(&error))?;
-        if !context.primary.admit(host, connection.timeline, Instant::now()) {
-            connection.close().await;
-            return Err(DatabaseError::Transient(
-                "the host was the primary before the last failover".to_owned(),
-            ));
-        }
         Ok(connection)
     };
     let silent =
         |_| Err(DatabaseError::Transient("the database cannot be reached: it does not respond".to_owned()));
-    match timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(silent) {
+    timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(silent)
+}
+
+/// Connects to the host in use. If there is none, it connects to all hosts, and keeps the newest primary.
+async fn connect_primary(
+    context: &PostgresContext,
+    purpose: ConnectionPurpose,
+) -> Result<PostgresConnection, DatabaseError> {
+    let in_use = context.primary.host();
+    let hosts = context.endpoints.iter().enumerate();
+    let mut attempts: FuturesUnordered<_> = hosts
+        .filter(|(host, _)| in_use.is_none_or(|in_use| in_use == *host))
+        .map(async |(host, endpoint)| (host, connect_host(context, endpoint, purpose).await))
+        .collect();
+    let mut primaries = Vec::new();
+    let mut errors = Vec::new();
+    let mut deadline = None;
+    loop {
+        let next = match deadline {
+            Some(deadline) => timeout_at(deadline, attempts.next()).await.unwrap_or_default(),
+            None => attempts.next().await,
+        };
+        match next {
+            Some((host, Ok(connection))) => {
+                if !context.primary.has_replaced(connection.timeline) {
+                    deadline.get_or_insert(tokio::time::Instant::now() + OTHER_HOSTS_TIMEOUT);
+                }
+                primaries.push((host, connection));
+            }
+            Some((_, Err(error))) => errors.push(error),
+            None => break,
+        }
+    }
+    primaries.sort_by_key(|(host, connection)| (connection.timeline, Reverse(*host)));
+    let newest = primaries.pop();
+    for (_, connection) in primaries {
+        connection.close().await;
+    }
+    let Some((host, connection)) = newest else {
+        let error = errors.into_iter().reduce(|one, other| dial::combine_errors(one, &other));
+        return Err(error.unwrap_or_else(|| DatabaseError::Permanent("the URL has no host".to_owned())));
+    };
+    if !context.primary.admit(host, connection.timeline, Instant::now()) {
+        connection.close().await;
+        return Err(DatabaseError::Transient(
+            "the only host that accepts writes was the primary before the last failover".to_owned(),
+        ));
+    }
+    Ok(connection)
+}
+
+async fn connect(
+    context: &PostgresContext,
+    purpose: ConnectionPurpose,
+) -> Result<PostgresConnection, DatabaseError> {
+    match connect_primary(context, purpose).await {
         Ok(connection) => {
             context.has_connected.store(true, Ordering::Relaxed);
             Ok(connection)

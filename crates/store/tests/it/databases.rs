@@ -5,7 +5,7 @@ use crate::{members, mongo, postgres};
 use std::time::Duration;
 use stentor_mongodb::{MongoConfig, MongoStore};
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
-use stentor_store::{SharedStore, StoreBackend};
+use stentor_store::{SharedStore, StandaloneLease, StoreBackend, remove_stopped_standalone};
 
 /// Less than the minute for which MongoDB keeps the locks of a client that hangs.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
@@ -177,6 +177,13 @@ impl DatabaseHandle {
         }
     }
 
+    fn lease(&self) -> Box<dyn StandaloneLease> {
+        match self {
+            Self::Postgres(postgres) => postgres.clone(),
+            Self::Mongo(mongo) => Box::new(mongo.clone()),
+        }
+    }
+
     fn secret(&self, offered: [u8; 32]) -> [u8; 32] {
         match self {
             Self::Postgres(postgres) => postgres.secret(offered).unwrap(),
@@ -209,3 +216,32 @@ fn store_with_members_is_refused_to_another_cluster(kind: DatabaseKind) {
     assert!(handle.claim("first").unwrap_err().contains("belongs to the cluster \"second\""));
 }
 test_each_database!(store_with_members_is_refused_to_another_cluster);
+
+fn lease_of_a_single_server_keeps_members_out_while_it_is_renewed(kind: DatabaseKind) {
+    let database = kind.create();
+    let handle = database.open();
+    let [mut single, mut member] = [handle.lease(), handle.lease()];
+    let mut may_join = |wait: &mut dyn FnMut()| remove_stopped_standalone(&mut *member, "b", wait).unwrap();
+    handle.standalone().unwrap();
+    assert!(may_join(&mut || panic!("a restore opens the store too, and has no lease")));
+
+    single.create_lease().unwrap();
+    assert!(!may_join(&mut || assert_eq!(single.renew_lease().unwrap(), None)));
+    assert_eq!([single.renew_lease().unwrap(), single.renew_lease().unwrap()], [Some("b".to_owned()), None]);
+
+    // The server is killed while a renewal is in flight.
+    let mut in_flight = 0..1;
+    assert!(may_join(&mut || {
+        if in_flight.next().is_some() {
+            single.renew_lease().unwrap();
+        }
+    }));
+    single.renew_lease().unwrap();
+    assert!(may_join(&mut || panic!("the lease was removed")));
+
+    // A member of an older version has joined, and the fenced server has not noticed that yet.
+    single.create_lease().unwrap();
+    database.members().join("old");
+    assert!(may_join(&mut || drop(single.renew_lease().unwrap())));
+}
+test_each_database!(lease_of_a_single_server_keeps_members_out_while_it_is_renewed);

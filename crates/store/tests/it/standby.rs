@@ -7,7 +7,7 @@ use stentor_engine::{
     CommitError, LogId, MemberId, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange, Slot,
     StoreQuery,
 };
-use stentor_store::postgres::{DurabilitySettings, PostgresConfig, PostgresStore};
+use stentor_store::postgres::{DurabilitySettings, PostgresConfig, PostgresStore, old_primaries};
 use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreFailure, StoreReader};
 
 const WAITING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
@@ -254,6 +254,46 @@ fn replaced_primary_is_not_read() {
     let refusal = postgres.clone().request(&RegistryRequest::Leases);
     let RegistryResponse::Failed(reason) = refusal else { panic!("{refusal:?}") };
     assert!(reason.contains("the primary before the last failover"), "{reason}");
+}
+
+/// A new process knows no timeline, and its URL names the old primary first.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn restarted_old_primary_is_named_and_not_used() {
+    let pair = ReplicatedPair::start();
+    let config = pair.config();
+    pair.sql[0].set("synchronous_standby_names", "*");
+    let open = |config: &PostgresConfig| TestLane {
+        backend: PostgresStore::open(config).unwrap().open_standalone().unwrap(),
+        number: 0,
+    };
+    assert_eq!(open(&config).commit(vec![entry(&romeo(), 1, 1)]), []);
+    assert!(old_primaries(&config).unwrap().is_empty(), "a standby is none");
+    pair.stop_replication();
+    pair.second.promote();
+    pair.first.restart();
+
+    assert_eq!(open(&config).commit(vec![entry(&romeo(), 1, 2)]), []);
+    let only_new = PostgresConfig { url: pair.second.url.clone(), ..config.clone() };
+    assert_eq!(open(&only_new).tail(&romeo()), 2);
+    assert_eq!(Vec::from_iter(old_primaries(&config).unwrap()), [pair.first.address()]);
+}
+
+/// The promotion breaks no connection to the old primary.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn open_store_moves_to_a_promoted_standby() {
+    let pair = ReplicatedPair::start();
+    let config = pair.config();
+    let mut postgres = PostgresStore::open(&config).unwrap();
+    pair.stop_replication();
+    pair.second.promote();
+    let only_new = PostgresConfig { url: pair.second.url.clone(), ..config.clone() };
+    join(&mut PostgresStore::open(&only_new).unwrap(), "one");
+    until("it reads from the new primary", || {
+        let leases = postgres.request(&RegistryRequest::Leases);
+        matches!(leases, RegistryResponse::Leases { counters, .. } if counters.len() == 1)
+    });
 }
 
 /// An ordinary user sees less of the standbys than the database's administrator.
