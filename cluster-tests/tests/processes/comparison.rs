@@ -56,9 +56,6 @@ fn rolling_change_of_a_seal_warns_until_it_is_complete() -> Result {
 #[test]
 #[ignore = "needs PostgreSQL, libfaketime"]
 fn wrong_clock_warns_until_it_is_corrected() -> Result {
-    let folders = fs::read_dir("/usr/lib").map_err(|error| error.to_string())?.flatten();
-    let mut libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    let library = libraries.find(|library| library.exists()).ok_or("libfaketime is missing")?;
     let mut cluster = cluster(&MEMBERS)?;
     let clock = cluster.folder().join("clock");
     let set_clock = |offset: &str| {
@@ -67,7 +64,7 @@ fn wrong_clock_warns_until_it_is_corrected() -> Result {
     };
     set_clock("+600\n")?;
     for (variable, value) in [
-        ("LD_PRELOAD", &*library.to_string_lossy()),
+        ("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1"),
         ("FAKETIME_TIMESTAMP_FILE", &*clock.to_string_lossy()),
         ("FAKETIME_CACHE_DURATION", "1"),
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
