@@ -1,8 +1,10 @@
-# An image of Stentor. All that it writes is in the one volume, /var/lib/stentor: settings, certificates and data.
+# An image of Stentor. Settings, certificates and data are in the volume /var/lib/stentor, and nightly backups in
+# /var/backups/stentor.
 #
 #     docker build --tag stentor .
 #     docker run --detach --name stentor --env STENTOR_DOMAIN=example.org --publish 5222:5222 --publish 5223:5223 \
-#         --publish 5269:5269 --publish 5270:5270 --publish 5443:5443 --volume stentor:/var/lib/stentor stentor
+#         --publish 5269:5269 --publish 5270:5270 --publish 5443:5443 --volume stentor:/var/lib/stentor \
+#         --volume stentor-backups:/var/backups/stentor stentor
 #     docker exec --interactive --tty stentor stentor user create juliet@example.org
 
 FROM rust:1.95-bookworm AS build
@@ -10,8 +12,15 @@ WORKDIR /source
 COPY . .
 # For `stentor version`: --build-arg STENTOR_COMMIT=$(git rev-parse --short HEAD)
 ARG STENTOR_COMMIT
-RUN cargo build --locked --profile dist --package stentor-server --bin stentor --features mongodb,mysql \
-    && strip target/dist/stentor
+# The profile and the number of compilers follow the free memory. Name a limit that this step cannot see, such as that of
+# `docker build --memory`: --build-arg STENTOR_BUILD_MEGABYTES=4000
+ARG STENTOR_BUILD_MEGABYTES
+# A profile of cargo, whatever the memory. Published images have `dist`.
+ARG STENTOR_PROFILE
+RUN profile=$STENTOR_PROFILE bash -ec 'source scripts/lib/need.sh; source scripts/lib/memory.sh; choose_build; \
+    cargo build --locked --profile "$profile" --package stentor-server --bin stentor --features mongodb,mysql; \
+    strip -o /stentor "target/$profile/stentor"; \
+    rm -r target'
 
 FROM node:22-bookworm-slim AS chat
 COPY scripts/lib/need.sh scripts/lib/chat.sh /
@@ -19,16 +28,16 @@ RUN bash -c 'source /need.sh && source /chat.sh && fetch_chat /chat'
 
 FROM debian:bookworm-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
-COPY --from=build /source/target/dist/stentor /usr/bin/stentor
+COPY --from=build /stentor /usr/bin/stentor
 # The server finds the chat for browsers beside its program.
 COPY --from=chat /chat /usr/share/stentor/chat
 COPY packaging/container /usr/bin/stentor-container
 RUN useradd --system --uid 5222 --user-group --home-dir /var/lib/stentor --no-create-home stentor
 # The members of compose.cluster.yaml share a volume at /srv/uploads. compose.yaml shares /srv/coturn with coturn.
-RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/stentor /srv/uploads /srv/coturn
+RUN install --directory --owner=stentor --group=stentor --mode=700 /var/lib/stentor /var/backups/stentor /srv/uploads /srv/coturn
 USER stentor
 ENV STENTOR_CONFIG=/var/lib/stentor/stentor.toml
-VOLUME /var/lib/stentor
+VOLUME /var/lib/stentor /var/backups/stentor
 # 5281 is for the console and the API. They are off until `[admin]` names it: see docs/container.md.
 EXPOSE 5222 5223 5269 5270 5281 5443
 HEALTHCHECK --start-period=60s CMD ["stentor", "status"]

@@ -3,13 +3,15 @@
 #     docker compose up --detach
 #     docker compose exec server stentor user create juliet@example.org
 #
-# The volume also has the settings and certificates. docs/container.md explains how to change them.
+# The volume `stentor` also has the settings and certificates. docs/container.md explains how to change them.
 services:
   server:
     build: .
     image: stentor
     environment:
       STENTOR_DOMAIN: example.org
+      # A new container makes nightly backups. For one from 0.3.0 or earlier, remove the # from this line.
+      #STENTOR__BACKUPS__FOLDER: /var/backups/stentor
       # For the console and the API on this machine, remove the # from these two lines, and from the last port.
       #STENTOR__ADMIN__LISTEN: '["0.0.0.0:5281"]'
       #STENTOR__ADMIN__PUBLIC_URL: https://127.0.0.1:5281
@@ -25,7 +27,7 @@ services:
       - "5270:5270"
       - "5443:5443"
       #- "127.0.0.1:5281:5281"
-    volumes: ["stentor:/var/lib/stentor", "coturn:/srv/coturn"]
+    volumes: ["stentor:/var/lib/stentor", "backups:/var/backups/stentor", "coturn:/srv/coturn"]
     restart: unless-stopped
     stop_grace_period: 30s
 
@@ -43,6 +45,15 @@ services:
       server: { condition: service_healthy }
     restart: unless-stopped
 
+# Without IPv6 in the network, all IPv6 clients seem to come from one address, and share its limits.
+# If the host's kernel has no IPv6, delete this section.
+networks:
+  default:
+    enable_ipv6: true
+    # A private subnet (RFC 4193). Docker before version 27 cannot choose one.
+    ipam: { config: [{ subnet: "fd6b:93c1:5222::/64" }] }
+
 volumes:
   stentor:
+  backups:
   coturn:

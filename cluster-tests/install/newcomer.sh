@@ -272,6 +272,7 @@ image() {
     sed '1,/^FROM debian/d' "$HERE/Dockerfile" | sed -n "s/^$1 //p"
 }
 image RUN | grep -v apt-get >build.sh
+rm -rf /var/backups/stentor
 bash -ex build.sh
 export "$(image ENV)" STENTOR_DOMAIN=example.org
 inside() {
@@ -291,11 +292,14 @@ inside stentor stop
 wait $container
 start
 inside stentor user show juliet@example.org
-inside stentor backup /var/lib/stentor/monday
+until inside stentor --json backups list | grep '"is_scheduled": *true'; do sleep 0.2; done
+inside stentor backups create
+backup=$(inside stentor backups list | awk 'NR == 2 { print $NF }')
 inside stentor user remove juliet@example.org
 inside stentor stop
 wait $container
-sed -n 's/^\$ docker compose run --rm --entrypoint \([a-z]*\) server/\1/p' "$HERE/container.md" >restore.sh
+fenced console container.md "Restore a nightly backup" |
+    sed -n "s|/var/backups/stentor/.*|$backup|; s/^\$ docker compose run --rm --entrypoint \([a-z]*\) server/\1/p" >restore.sh
 grep -c . restore.sh
 inside bash -ex restore.sh
 start

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Chooses how to compile with the memory that this machine has. To be sourced.
+# Chooses how to compile with the memory that this machine has. To be sourced after need.sh.
 
 # The megabytes that the profile `dist` needs, to optimise the whole program at once.
 readonly DIST_MEGABYTES=9000
@@ -37,3 +37,21 @@ fitting_build() {
     [ "$jobs" -ge 1 ] || jobs=1
     echo "$profile $jobs"
 }
+
+# choose_build: sets `profile` to the one that fits, unless it is set, limits cargo's jobs, and says what to expect.
+# STENTOR_BUILD_MEGABYTES replaces the measurement, because a step of an image's build may not see its limit.
+choose_build() {
+    local megabytes=${STENTOR_BUILD_MEGABYTES:-$(available_megabytes)} fitting jobs
+    [[ $megabytes =~ ^[1-9][0-9]*$ ]] || give_up "STENTOR_BUILD_MEGABYTES must be a number, such as 4000, not $megabytes"
+    read -r fitting jobs < <(fitting_build "$megabytes" "$(nproc)")
+    export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$jobs}
+    if [ -z "${profile-}" ] && [ "$fitting" != dist ]; then
+        say "$megabytes MB of memory are available, and the profile dist needs $DIST_MEGABYTES, so this build uses release"
+        say "its server needs about a tenth more CPU for a message, and its commands, API and console are not optimised"
+        say "for the faster program, build on a larger machine (a package: with the same Debian release)"
+    fi
+    [ "$megabytes" -ge "$JOB_MEGABYTES" ] ||
+        say "the compiler needs $JOB_MEGABYTES MB of memory; if it is killed, add swap and build again"
+    profile=${profile:-$fitting}
+    say "compiling with the profile $profile; the first time takes about 25 minutes"
+} >&2
