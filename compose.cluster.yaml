@@ -9,8 +9,9 @@
 name: stentor-cluster
 
 x-member: &member
-  build: .
+  # The service `shared` builds it. Several builds of one tag can fail each other.
   image: stentor
+  pull_policy: never
   restart: unless-stopped
   # A member first moves its accounts to the others.
   stop_grace_period: 90s
@@ -70,7 +71,7 @@ services:
       STENTOR__WEB__PUBLIC_URL: https://example.org:5443
     networks: { default: { ipv4_address: 172.30.52.11 } }
     ports: ["5222:5222", "5443:5443"]
-    volumes: ["shared:/shared:ro", "a:/var/lib/stentor", "uploads:/srv/uploads"]
+    volumes: ["shared:/shared:ro", "member-a:/var/lib/stentor", "uploads:/srv/uploads"]
 
   b:
     <<: *member
@@ -84,7 +85,7 @@ services:
       STENTOR__WEB__PUBLIC_URL: https://example.org:5543
     networks: { default: { ipv4_address: 172.30.52.12 } }
     ports: ["5322:5222", "5543:5443"]
-    volumes: ["shared:/shared:ro", "b:/var/lib/stentor", "uploads:/srv/uploads"]
+    volumes: ["shared:/shared:ro", "member-b:/var/lib/stentor", "uploads:/srv/uploads"]
 
   c:
     <<: *member
@@ -98,16 +99,17 @@ services:
       STENTOR__WEB__PUBLIC_URL: https://example.org:5643
     networks: { default: { ipv4_address: 172.30.52.13 } }
     ports: ["5422:5222", "5643:5443"]
-    volumes: ["shared:/shared:ro", "c:/var/lib/stentor", "uploads:/srv/uploads"]
+    volumes: ["shared:/shared:ro", "member-c:/var/lib/stentor", "uploads:/srv/uploads"]
 
 networks:
   default:
     ipam: { config: [{ subnet: 172.30.52.0/24 }] }
 
+# Compose takes a name of one letter for a drive of Windows.
 volumes:
   shared:
   database:
   uploads:
-  a:
-  b:
-  c:
+  member-a:
+  member-b:
+  member-c:
