@@ -1,6 +1,10 @@
 # shellcheck shell=bash
 # The programs of earlier releases. To be sourced after need.sh.
 
+# The commit of the release from which the trials upgrade.
+# shellcheck disable=SC2034 # The trials read it.
+readonly PREVIOUS=49ead88e54db8806d101fcc2bea6d2825c439afc
+
 # program_of_release COMMIT: prints the path of that commit's server. It is compiled from the history, once.
 program_of_release() {
     local target program sources
