@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::account::AccountBrowser;
 use crate::console_client::{ConsoleFixture, JULIET, encoded, exchange};
-use crate::domains::{self, assert_succeeds, change_file, stop};
+use crate::domains::{assert_succeeds, change_file, stop};
 
 const YEAR: i32 = 365;
 
@@ -148,7 +148,7 @@ fn grants_and_revocations_hold_after_the_clock_is_set_back() {
         let authorization = format!("Authorization: Bearer {token}\r\n");
         exchange(console.address, "POST /api/v1/whoami", &authorization, "").status == 200
     };
-    domains::add(server, "verona.example", "");
+    console.run("domain add verona.example", "");
     server.ensure_account(romeo);
     console.run(&format!("user delete {romeo}"), "");
 
