@@ -106,7 +106,8 @@ impl Operation for Add {
                 let first = certificate_problems(&profile.host_config(domain), SystemTime::now())
                     .into_iter()
                     .next()?;
-                Some(format!("clients may refuse the certificate of {domain}: {first}"))
+                let warning = format!("clients may refuse the certificate of {domain}: {first}");
+                Some(warning)
             };
             domains.iter().filter_map(problem).collect()
         };
