@@ -6,6 +6,8 @@ Each entry is a pattern for the line that reports a difference, and the reason.
 import re
 
 UP_TO_0_1 = "^(f7c30a5|06ba523) > "
+SUBJECTS_OF_0_3 = ["backup", "member", "component", "queue", "group"]
+CLOSED_SUBJECTS = "a client that was generated for an earlier release fails on this subject; the key `part` has it"
 
 CORRECTED_RESULTS = [
     (r"^2da2d77 > stanzas > node's settings .* pubsub#(contact|language|purge_offline|roster_groups_allowed)\b",
@@ -28,6 +30,24 @@ CORRECTED_RESULTS = [
      "0.2.0 refused an option that 0.1.0 and each client may set"),
     (r"^847f005 > backend.* > parameter also in the query >",
      "0.2.0 refused a request that 0.1.0 had handled rightly"),
+    (r"^49ead88 > warnings > user.restore, without the group > warnings: lacks",
+     "a deleted account now stays in its groups, so its restoration has no group to return to"),
+]
+# Where 0.3.0 has broken the promise, and cannot be followed together with the earlier releases. Each pattern names
+# the repaired result, so the break cannot return.
+REPAIRED_BREAKS = [
+    *((rf'^49ead88 > (alerts|cluster) > alert {subject} > API \w+ > subject: was "{subject}", is "other"$',
+       CLOSED_SUBJECTS) for subject in SUBJECTS_OF_0_3),
+    (r'^49ead88 > warnings > name beside a first name: was "Annie Ann Lee", is "Ann Lee"$',
+     "0.3.0 took a full name for a surname"),
+    *((rf'^49ead88 > notices > {label} > form: was "rooms normal x, rooms normal body", is "rooms normal x body"$',
+       "0.2.0 has documented the text beside the element")
+      for label in ["program: (member|admin|owner|outcast|member again|no member)", "program: end of the room",
+                    "(program|chat app): a backend's text"]),
+    (r'^49ead88 > notices > chat app: [\w ]+ > form: .*, is "rooms (groupchat x|normal event), domain chat body"$',
+     "Gajim and Dino take a text from a room's address for a one-to-one chat"),
+    (r"^49ead88 > notices > chat app: [\w ]+ > parts: lacks /{urn:xmpp:hints}no-permanent-store$",
+     "that text from the domain is an ordinary message"),
 ]
 # Where two releases conflict, a program without `written_for` gets the safe behaviour, and `stentor check` names it. No
 # pattern here matches the second session, in which the program has that line.
@@ -44,7 +64,12 @@ CONFLICTS = [
     (r'^847f005 > backend > all events: missing .*"body": null.*"type": "room.message"',
      "a subject as a message without a body can block the queue of a receiver for 0.1.0"),
 ]
-PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + CONFLICTS]
+# The differences between OpenAPI files.
+DESCRIPTIONS = [
+    (f"^49ead88 > /api/v1/(status|overview): removed the `{subject}` enum value .*subject`", CLOSED_SUBJECTS)
+    for subject in SUBJECTS_OF_0_3
+]
+PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + REPAIRED_BREAKS + CONFLICTS]
 
 
 def is_accepted(difference: str) -> bool:

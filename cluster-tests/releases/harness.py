@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.request
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -84,7 +85,16 @@ class Server:
         for name in names:
             self.must(f"user add {name}@{DOMAIN} --password {PASSWORD}")
 
+    def description(self) -> bytes:
+        """The OpenAPI file."""
+        with urllib.request.urlopen("http://127.0.0.1:5281/api/v1/openapi.json") as response:
+            return response.read()
+
     def call(self, operation: str, fields: dict[str, Any]) -> dict[str, Any]:
+        status, body = self.respond(operation, fields)
+        return {"status": status, "body": meaning.of_json(body)}
+
+    def respond(self, operation: str, fields: dict[str, Any]) -> tuple[int, Any]:
         """Calls the API. The operation may have a query string."""
         self.token = self.token or self.must("token create backend --role administer").strip()
         connection = http.client.HTTPConnection("127.0.0.1", 5281, TIMEOUT_SECONDS)
@@ -92,7 +102,7 @@ class Server:
         status, body = post(connection, f"/api/v1/{operation}", json.dumps(fields), headers)
         if status == 404 and "there is no operation" in body:
             raise UnsupportedError(body)
-        return {"status": status, "body": meaning.of_json(json.loads(body))}
+        return status, json.loads(body)
 
     def log_in_to_page(self, name: str) -> int:
         connection = http.client.HTTPSConnection("127.0.0.1", 5443, timeout=TIMEOUT_SECONDS,
@@ -123,13 +133,13 @@ class LoginRefusedError(Exception):
 
 
 class Person(client.Client):
-    """An available client. With `claims`, it logs in by a JWT."""
+    """An available client. With `claims`, it logs in by a JWT. `presence` has the children of its presence."""
 
-    def __init__(self, server: Server, name: str, claims: dict[str, Any] | None = None) -> None:
+    def __init__(self, server: Server, name: str, claims: dict[str, Any] | None = None, presence: str = "") -> None:
         self.name, self.claims = name, claims
         super().__init__(server, name)
         self.connection.settimeout(TIMEOUT_SECONDS)
-        self.send("<presence/>")
+        self.send(f"<presence>{presence}</presence>")
         self.ask("type='get'", PING)
 
     def authenticate(self, name: str) -> None:
@@ -184,7 +194,7 @@ class Person(client.Client):
         return lines
 
 
-def start_backend(response: str) -> list[Any]:
+def start_backend(response: str, port: int = 8000) -> list[Any]:
     """Starts a web service that always has this response. Returns the list to which it adds each request's body."""
     requests: list[Any] = []
 
@@ -199,6 +209,6 @@ def start_backend(response: str) -> list[Any]:
         def log_message(self, *_: Any) -> None:
             pass
 
-    service = http.server.ThreadingHTTPServer(("127.0.0.1", 8000), Handler)
+    service = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler)
     threading.Thread(target=service.serve_forever, daemon=True).start()
     return requests

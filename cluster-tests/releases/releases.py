@@ -1,7 +1,10 @@
 """Runs the programs that were written for each release against this server, and compares the meaning of the results.
 
     releases.py check PROGRAM [PATTERN]    plays the sessions whose commit and name match the pattern
-    releases.py record PROGRAM COMMIT      records the sessions of a release with its own program
+    releases.py describe PROGRAM           compares the program's OpenAPI file with those of the releases
+    releases.py complete PROGRAM           names the operations, events, warnings and notices that no session reaches
+    releases.py record PROGRAM COMMIT [PATTERN]
+                                           records the sessions of a release with its own program
     releases.py install                    installs the packages of the releases' examples
 """
 
@@ -18,19 +21,40 @@ from pathlib import Path
 from typing import Any
 
 import accepted
+import alerts
 import backends
 import commands
+import completeness
+import description
 import hooks
 import meaning
+import notices
+import operations
+import result_warnings
 import samples
 import stanzas
-from session import HERE, Release, Session, git
+from session import HERE, NextRelease, Release, Session, git
 
 RECORDINGS = HERE / "recordings"
 CONCURRENCY = 2
 # A network with only loopback, where the fixed ports of the manual are free. Its processes end with the session.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--fork", "--kill-child",
             "bash", "-c", 'ip link set lo up && "$@"; exit', "isolated"]
+# Together, these sessions reach everything. They were written for 0.3.0.
+TOURS = {
+    "operations": operations.play,
+    "warnings": result_warnings.play,
+    "notices": notices.play,
+    "alerts": alerts.play_single,
+    "cluster": alerts.play_cluster,
+    "slow database": alerts.play_slow_database,
+}
+# The label of the line that has what a session has reached.
+REACHED = "reached"
+# The commits that serve no OpenAPI file.
+WITHOUT_API = ["f09b3d7", "2da2d77"]
+# The commits whose file is not recorded yet. `scripts/add-release` does that.
+WITHOUT_RECORDED_DESCRIPTION = ["f7c30a5", "06ba523", "847f005"]
 
 
 def sessions_of(release: Release) -> dict[str, Callable[[Session], None]]:
@@ -45,21 +69,24 @@ def sessions_of(release: Release) -> dict[str, Callable[[Session], None]]:
                              ("messenger", f"{samples.MESSENGER}/start", samples.play_messenger)]:
         if release.files(file):
             sessions[name] = play
+    if release.files("docs/spreadsheet.md"):
+        sessions |= TOURS
     return sessions | {name: functools.partial(hooks.play, text=text)
                        for name, text in hooks.scripts_of(release).items()}
 
 
 def play_here(job: dict[str, Any]) -> None:
     """Plays a session in the current folder, and prints what has come of it."""
-    release = Release(job["commit"])
+    release = Release(job["commit"]) if job["commit"] else NextRelease()
     session = Session(job["name"], release, job["program"], job.get("recorded"))
     if job.get("is_declared"):
         session.declaration = f'written_for = "{release.version()}"'
-    sessions_of(release)[session.name](session)
+    session.keeps_results = bool(job["commit"])
+    (sessions_of(release) | {"description": description.play})[session.name](session)
     if not session.results:
         sys.exit("the session has no result")
     print(json.dumps({"results": session.results, "differences": list(session.differences()),
-                      "is_named_by_check": session.is_named_by_check}))
+                      "is_named_by_check": session.is_named_by_check, REACHED: sorted(session.reached)}))
 
 
 def play_isolated(**job: Any) -> dict[str, Any]:
@@ -68,20 +95,27 @@ def play_isolated(**job: Any) -> dict[str, Any]:
                               capture_output=True, text=True, check=False)
         if done.returncode:
             log = [line for file in Path(folder).rglob("stentor.log") for line in file.read_text().splitlines()[-15:]]
-            sys.exit("\n".join([f"{job['commit']} > {job['name']} has failed:", done.stderr, *log]))
+            sys.exit("\n".join([f"{job['commit'] or 'next release'} > {job['name']} has failed:", done.stderr, *log]))
     return json.loads(done.stdout)
 
 
-def record(program: str, commit: str) -> None:
+def description_of(program: str, commit: str | None = None) -> str:
+    return play_isolated(commit=commit, name="description", program=program)["results"]["file"]
+
+
+def record(program: str, commit: str, pattern: str = "") -> None:
     """Each session is played twice, so that what is random shows."""
     release = Release(commit)
     samples.install(release)
 
     def record_one(name: str) -> dict[str, Any]:
-        one, other = (play_isolated(commit=commit, name=name, program=program)["results"] for _ in range(2))
+        if not re.search(pattern, name):
+            return recordings().get((commit, name), {})
+        first, second = (play_isolated(commit=commit, name=name, program=program) for _ in range(2))
+        one, other = first["results"], second["results"]
         if any(one[label] != other[label] for label in one if label.startswith("all ")):
             print(f"{name}: two runs had different messages or events", file=sys.stderr)
-        return meaning.common(one, other)
+        return meaning.common(one, other) | ({REACHED: first[REACHED]} if first[REACHED] else {})
 
     names = list(sessions_of(release))
     with ThreadPoolExecutor(4 * CONCURRENCY) as pool:
@@ -90,6 +124,8 @@ def record(program: str, commit: str) -> None:
                  for label, result in results.items()]
     (RECORDINGS / f"{commit}.jsonl").write_text("".join(lines))
     print(f"recorded {len(lines)} results of {len(names)} sessions")
+    if commit not in WITHOUT_API:
+        (description.DESCRIPTIONS / f"{commit}.json").write_text(description_of(program, commit) + "\n")
 
 
 def recordings() -> dict[tuple[str, str], dict[str, Any]]:
@@ -102,11 +138,50 @@ def recordings() -> dict[tuple[str, str], dict[str, Any]]:
     return sessions
 
 
+def conclude(problems: list[str]) -> None:
+    print(*problems, f"{int(not problems)} passed, {len(problems)} failed, 0 skipped", sep="\n")
+    sys.exit(bool(problems))
+
+
+def unexplained(lines: list[str], reasons: list[tuple[str, str]], file: str) -> list[str]:
+    """The lines that no pattern matches, and a line for each pattern that matches none."""
+    patterns = [pattern for pattern, _ in reasons]
+    unused = [pattern for pattern in patterns if not any(re.search(pattern, line) for line in lines)]
+    return [line for line in lines if not any(re.search(pattern, line) for pattern in patterns)] + [
+        f"{file}: nothing matches {pattern}" for pattern in unused]
+
+
+def describe(program: str) -> None:
+    current, released = json.loads(description_of(program)), description.released()
+    breaks = [f"{commit} > {line}" for commit, old in released.items() for line in description.breaks(old, current)]
+    commits = {commit for commit, _ in recordings()} - {*released, *WITHOUT_API, *WITHOUT_RECORDED_DESCRIPTION}
+    conclude([*unexplained(breaks, accepted.DESCRIPTIONS, "accepted.py"), *description.misjudged_plants(current),
+              *(f"{commit}: its OpenAPI file is not recorded" for commit in commits)])
+
+
+def complete(program: str) -> None:
+    """A release's recording must have all that the release has, and today's sessions all that the program has."""
+    lines = []
+    for commit, released in description.released().items():
+        if TOURS.keys() <= sessions_of(Release(commit)).keys():
+            reached = [one for name in TOURS for one in recordings().get((commit, name), {}).get(REACHED, [])]
+            missing = completeness.unreached(Release(commit), released, reached)
+            lines += [f"{commit} > no recorded session has the {line}" for line in missing]
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        played = pool.map(lambda name: play_isolated(commit=None, name=name, program=program), TOURS)
+        reached = [one for session in played for one in session[REACHED]]
+    missing = completeness.unreached(NextRelease(), json.loads(description_of(program)), reached)
+    lines += [f"next release > no session has the {line}" for line in missing]
+    lines += completeness.unlisted(NextRelease(), reached)
+    conclude(unexplained(lines, completeness.EXEMPTIONS, "completeness.py"))
+
+
 def check(program: str, pattern: str = "") -> None:
     recorded = {key: results for key, results in recordings().items() if re.search(pattern, " > ".join(key))}
 
     def differences_of(key: tuple[str, str]) -> list[str]:
         job = {"commit": key[0], "name": key[1], "program": program, "recorded": recorded[key]}
+        recorded[key].pop(REACHED, None)
         unchanged = play_isolated(**job)
         if not unchanged["is_named_by_check"]:
             return unchanged["differences"]
@@ -135,21 +210,30 @@ def has_history() -> bool:
     return True
 
 
+def has_namespaces() -> bool:
+    return subprocess.run([*ISOLATED, "true"], capture_output=True, check=False).returncode == 0
+
+
 def main() -> None:
     match sys.argv[1:]:
         case ["play"]:
             play_here(json.load(sys.stdin))
-        case ["record", program, commit]:
-            record(os.path.abspath(program), git("rev-parse", "--verify", f"{commit}^{{commit}}").decode()[:7])
-        case ["install" | "check", *_] if not has_history():
+        case ["record", program, commit, *pattern]:
+            record(os.path.abspath(program), git("rev-parse", "--verify", f"{commit}^{{commit}}").decode()[:7],
+                   *pattern)
+        case ["install" | "check" | "describe" | "complete", *_] if not has_history():
             print("not applicable: these sources lack the commits of the releases")
         case ["install"]:
             for file in RECORDINGS.glob("*.jsonl"):
                 samples.install(Release(file.stem))
-        case ["check", *_] if subprocess.run([*ISOLATED, "true"], capture_output=True, check=False).returncode:
+        case ["check" | "describe" | "complete", *_] if not has_namespaces():
             print("not applicable: this machine allows no namespaces")
         case ["check", program, *pattern]:
             check(os.path.abspath(program), *pattern)
+        case ["describe", program]:
+            describe(os.path.abspath(program))
+        case ["complete", program]:
+            complete(os.path.abspath(program))
         case _:
             sys.exit(__doc__)
 

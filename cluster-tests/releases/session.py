@@ -1,8 +1,10 @@
 """A session that is recorded with one release, or is played again with another program."""
 
+import io
 import json
 import re
 import subprocess
+import tarfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -42,6 +44,12 @@ class Release:
     def read(self, name: str) -> str:
         return git("show", f"{self.commit}:{name}").decode()
 
+    def read_all(self, pattern: str) -> dict[str, str]:
+        """The text of each file below `crates` whose name matches."""
+        with tarfile.open(fileobj=io.BytesIO(git("archive", self.commit, "crates"))) as archive:
+            members = [member for member in archive if re.fullmatch(pattern, member.name)]
+            return {member.name: file.read().decode() for member in members if (file := archive.extractfile(member))}
+
     def version(self) -> str:
         """Its name for `written_for`."""
         return re.findall(r'^version = "(\d+\.\d+)', self.read("Cargo.toml"), re.MULTILINE)[0]
@@ -55,6 +63,20 @@ class Release:
         return [text for language, text in blocks if language in ("sh", "console")]
 
 
+class NextRelease(Release):
+    """The files of the working tree."""
+
+    def __init__(self) -> None:
+        super().__init__("HEAD")
+
+    def read(self, name: str) -> str:
+        return (ROOT / name).read_text()
+
+    def read_all(self, pattern: str) -> dict[str, str]:
+        names = (str(file.relative_to(ROOT)) for file in ROOT.glob("crates/*/src/**/*.rs"))
+        return {name: self.read(name) for name in names if re.fullmatch(pattern, name)}
+
+
 class Session:
     """Collects the results of steps, and the streams of what arrives by itself. `recorded` has the release's."""
 
@@ -62,10 +84,14 @@ class Session:
     declaration = ""
     # True if `stentor check` has given that advice.
     is_named_by_check = False
+    # False if only `reached` counts, so that the session need not pause.
+    keeps_results = True
 
     def __init__(self, name: str, release: Release, program: str, recorded: dict[str, Any] | None) -> None:
         self.name, self.release, self.program, self.recorded = name, release, program, recorded
         self.results: dict[str, Any] = {}
+        # The kind and the name or text of each operation, event, warning and notice that a step has met.
+        self.reached: set[tuple[str, str]] = set()
 
     def step(self, label: str, action: Callable[[], Any], only_reads: bool = False) -> Any:
         """Runs a step, unless the release does not support it. So the later steps meet the same state.
@@ -86,7 +112,7 @@ class Session:
             if self.recorded is None:
                 return None
             self.results[label] = f"unsupported: {error}"
-        if self.recorded is None:
+        if self.recorded is None and self.keeps_results:
             time.sleep(STEP_PAUSE_SECONDS)
         return self.results[label]
 

@@ -56,7 +56,8 @@ REQUESTS = [
     ("personal items", "juliet", "get", JULIET, pubsub("<items node='urn:example'/>")),
     ("a stranger's items", "romeo", "get", JULIET, pubsub("<items node='urn:example'/>")),
     ("push", "juliet", "set", JULIET, "<enable xmlns='urn:xmpp:push:0' jid='push.example' node='phone'/>"),
-    ("upload slot", "juliet", "get", DOMAIN, "<request xmlns='urn:xmpp:http:upload:0' filename='a.txt' size='5'/>"),
+    ("upload slot", "juliet", "get", f"upload.{DOMAIN}",
+     "<request xmlns='urn:xmpp:http:upload:0' filename='a.txt' size='5'/>"),
     ("create a node", "juliet", "set", NODES, pubsub("<create node='news'/><configure>{}</configure>".format(
         form(f"{PROTOCOL}/pubsub#node_config", pubsub__title="News", pubsub__max_items="100000")))),
     ("create it again", "romeo", "set", NODES, pubsub("<create node='news'/>")),

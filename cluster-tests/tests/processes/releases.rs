@@ -5,14 +5,14 @@ use std::path::Path;
 use stentor_testkit::process::{built_program, child_command};
 use stentor_testkit::tools::require;
 
-/// Plays the sessions that match a pattern, with a planted bug unless that is empty. Returns whether they agree with
-/// their recordings, and the report.
-fn play(pattern: &str, planted: &str) -> Result<(bool, String), String> {
+/// Runs a command of the driver on the server, with a planted bug unless that is empty. Returns whether it passes, and
+/// its report.
+fn drive(name: &str, arguments: &[&str], planted: &str) -> Result<(bool, String), String> {
     require("python3")?;
     let _busy = cpu_lock::shared();
     let mut command = child_command("python3");
     command.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("releases/releases.py"));
-    command.arg("check").arg(built_program("stentor")?).arg(pattern);
+    command.arg(name).arg(built_program("stentor")?).args(arguments);
     if !planted.is_empty() {
         command.env("STENTOR_PLANTED", planted);
     }
@@ -22,11 +22,30 @@ fn play(pattern: &str, planted: &str) -> Result<(bool, String), String> {
 }
 
 #[test]
-#[ignore = "needs released examples"]
+#[ignore = "needs released examples, OpenLDAP, PostgreSQL"]
 fn programs_of_each_release_keep_their_meaning() -> Result<(), String> {
-    let (agrees, report) = play("", "")?;
+    let (agrees, report) = drive("check", &[], "")?;
     println!("{report}");
     assert!(agrees, "repair each difference, or give its reason in cluster-tests/releases/accepted.py");
+    Ok(())
+}
+
+/// The driver also plants changes in the description, and fails if the comparison misjudges one.
+#[test]
+#[ignore = "needs released examples, oasdiff"]
+fn api_description_is_compatible_with_the_released_ones() -> Result<(), String> {
+    let (agrees, report) = drive("describe", &[], "")?;
+    println!("{report}");
+    assert!(agrees, "repair each difference, or give its reason in cluster-tests/releases/accepted.py");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs released examples, OpenLDAP, PostgreSQL"]
+fn sessions_reach_each_operation_event_warning_and_notice() -> Result<(), String> {
+    let (is_complete, report) = drive("complete", &[], "")?;
+    println!("{report}");
+    assert!(is_complete, "add a step for each to a session in cluster-tests/releases");
     Ok(())
 }
 
@@ -40,7 +59,7 @@ fn planted_changes_of_meaning_are_found() -> Result<(), String> {
         ("CHANGE_AN_EXIT_CODE", "f09b3d7 > commands", "exit code: was 4, is 1"),
         ("CHANGE_A_STANZA_ERROR", "2da2d77 > stanzas", r#"was "registration-required", is "forbidden""#),
     ] {
-        let (agrees, report) = play(session, planted)?;
+        let (agrees, report) = drive("check", &[session], planted)?;
         if report.starts_with("not applicable") {
             println!("{report}");
             return Ok(());

@@ -1,0 +1,100 @@
+"""Each warning in the result of an operation. A new warning needs a step here."""
+
+from typing import Any
+
+from harness import PASSWORD, Person
+from session import Session
+from tour import Tour, at, room, wait
+
+# One more than a group can have with shared contacts.
+LARGE_GROUP = 501
+
+
+def add(tour: Tour, *names: str) -> list[str]:
+    for name in names:
+        tour.do("user.add", jid=at(name), password=PASSWORD)
+    return list(map(at, names))
+
+
+def wait_for_owned_room(tour: Tour, jid: str) -> None:
+    wait("the owned room", lambda: tour.do("user.owned-rooms", accounts=[jid])["rooms"])
+
+
+def accounts(tour: Tour) -> None:
+    step = tour.step
+    step("user.onboard, a name that others spell differently", name="Strauss", username="strauß", password=PASSWORD)
+    tour.do("invite", name="reserved")
+    step("user.bulk, a reserved name", file=f"jid,password\nreserved,{PASSWORD}\n", dry_run=True)
+    step("user.bulk, a short password", file="jid,password\nshort,abc\n", dry_run=True)
+    tour.do("user.bulk", file=f"login;Name;First name;password\nann;Ann Lee;Annie;{PASSWORD}\n")
+    tour.session.step("name beside a first name", lambda: tour.do("profile.show", jid=at("ann"))["name"])
+    banned, returning = add(tour, "banned", "returning")
+    tour.do("user.disable", jid=banned, reason="Spam")
+    step("user.restore, not deleted", accounts=[banned])
+    step("user.enable-many, disabled for a reason", accounts=[banned])
+    tour.do("group.create", group=at("former"), members=[returning])
+    tour.do("user.trash", accounts=[returning])
+    tour.do("group.delete", group=at("former"), force=True)
+    step("user.restore, without the group", accounts=[returning])
+    step("node.create, too many items", jid=at("ann"), node="readings", options=["max_items=100000"])
+
+
+def rooms(tour: Tour) -> None:
+    step = tour.step
+    owner, member, erased = add(tour, "owner", "member", "erased")
+    tour.do("room.create", room=room("open"), owner=owner)
+    step("room.set, open to all", room=room("open"), members=[member])
+    tour.do("room.set", room=room("fixed"), owners=[owner], members=[member], fixednicknames=True,
+            subscribemembers=True)
+    step("room.subscribe, fixed nicknames", room=room("fixed"), jid=member, nickname="Other")
+    step("room.affiliate, not subscribed", room=room("fixed"), person=at("newcomer"), affiliation="member")
+    step("user.remove, everywhere", jid=erased, everywhere=True)
+    step("room.set, an erased person", room=room("fixed"), members=[erased])
+    Person(tour.server, "ann").enter(room("own"), "Ann")
+    step("room.set, created by a user", room=room("own"), membersonly=True)
+    wait_for_owned_room(tour, owner)
+    step("user.remove, the only owner", jid=owner)
+
+
+def sheets(tour: Tour) -> None:
+    def preview(label: str, file: str, **options: Any) -> None:
+        tour.step(f"sheet.import, {label}", file=file, **options)
+
+    absent, admin, *_ = add(tour, "absent", "admin", *(f"pupil{number}" for number in range(11)))
+    tour.do("user.disable", jid=absent)
+    tour.do("admin.grant", jid=admin, role="read")
+    tour.do("user.onboard", name="Friar Laurence", password=PASSWORD)
+    tour.do("invite", name="invited")
+    listed = "Username,Name\nlisted,Listed\n"
+    tour.do("sheet.import", file=listed, apply=tour.do("sheet.import", file=listed)["code"])
+    tour.do("group.create", group=at("5a"), name="Sixth form", restricted=True)
+    wait("the list of people", lambda: "Friar Laurence" in str(tour.do("sheet.export")))
+    preview("an unknown column", "Username,Colour\nann,red\n")
+    preview("an earlier invitation", "Username,Name\ninvited,Invited\n")
+    preview("a disabled account", "Username,Name\nabsent,Absent\n")
+    preview("a password for an invitation", f"Username,Password\nlisted,{PASSWORD}\n")
+    preview("a password for an account", f"Username,Password\nann,{PASSWORD}\n")
+    preview("a person by name, and a new group", "Name,Groups\nFriar Laurence,Friars\n")
+    preview("a group by its id", "Username,Groups\nann,5a\n")
+    preview("a part of the people", "Username\nann\n", disable_missing=True)
+    rows = "".join(f"guest{number},Guests\n" for number in range(LARGE_GROUP))
+    preview("a large group", f"Username,Groups\n{rows}")
+
+
+def groups(tour: Tour) -> None:
+    step = tour.step
+    pupil, teacher = add(tour, "pupil", "teacher")
+    tour.do("group.create", group=at("free"), members=[pupil, teacher], room=True)
+    step("group.move, into a restriction", from_=at("free"), to=at("5a"), members=[pupil])
+    step("group.remove, out of a restriction", group=at("5a"), members=[pupil])
+    wait("the group's room", lambda: tour.server.respond("room.show", {"room": room("free")})[0] == 200)
+    tour.do("room.affiliate", room=room("free"), person=teacher, affiliation="owner")
+    step("group.remove, the room's last owner", group=at("free"), members=[teacher])
+    step("group.create, everybody beside a restriction", group=at("all"), everybody=True)
+    step("group.change, no longer everybody", group=at("all"), no_everybody=True)
+
+
+def play(session: Session) -> None:
+    tour = Tour(session, "")
+    for part in [accounts, rooms, sheets, groups]:
+        part(tour)
