@@ -253,7 +253,7 @@ def server(tour: Tour) -> None:
     step("backups.create")
     step("overview", until=lambda overview: overview["history"])
     for name in ["backups.list", "webhook.list", "status", "script.list", "audit", "whoami", "settings",
-                 "warnings", "cluster.upgrade.status", "cluster.upgrade.finish"]:
+                 "warnings", "cluster.upgrade.status", "cluster.upgrade.finish", "clock.confirm"]:
         step(name)
     for command in ["console", "backup monday", "store check", "reload", "stop"]:
         tour.command(command)
