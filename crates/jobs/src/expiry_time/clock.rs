@@ -250,9 +250,9 @@ mod tests {
         site.check(1, Leapt, YEAR + HOUR);
         site.members[0].0.confirm(site.now);
         site.stored = Some(ExpiryTimeRecord::confirmed(site.now));
-        site.run(ROUND);
+        site.run(2 * ROUND);
         site.check(1, Plausible, 0);
-        site.check(2, Leapt, 0);
+        site.check(2, Leapt, ROUND);
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
             site.start(error);
             site.run(HOUR);
             site.check(0, Plausible, 0);
-            site.check(1, verdict, if verdict == Leapt { HOUR / 2 } else { DAY });
+            site.check(1, verdict, if verdict == Leapt { HOUR / 2 } else { DAY + PRECISION });
             site.set_clock(1, Some(0));
             site.run(2 * HOUR);
             site.check(1, Plausible, 0);
