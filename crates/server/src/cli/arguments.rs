@@ -77,7 +77,7 @@ pub(super) const HELP_SECTIONS: &[(&str, &[&str])] = &[
         "The server",
         &[
             "setup", "init", "check", "serve", "status", "overview", "settings", "warnings", "reload",
-            "stop", "cluster",
+            "stop", "clock", "cluster",
         ],
     ),
     (
