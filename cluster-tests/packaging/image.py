@@ -133,6 +133,8 @@ def cluster_builds_once_and_survives_a_member(trial: Trial) -> None:
     assert sum("build" in service for service in services("compose.cluster.yaml").values()) == 1
     up, create, kill = re.findall(r"(?m)^# +(docker compose .*)", Path("compose.cluster.yaml").read_text())
     starting = trial.start("cluster", *in_bash(up))
+    # Too many failed health checks would make Compose give up.
+    wait_for_success("docker compose --file compose.cluster.yaml exec database pg_isready")
     wait_until_healthy("stentor-cluster-database-1")
     assert starting.wait(DEADLINE) == 0
     for member in "abc":
