@@ -280,7 +280,7 @@ fn syntax_errors_do_not_hide_other_errors() {
     assert!(lines.iter().any(|line| line.starts_with("/etc/s.toml:2:")), "{found}");
     assert!(lines.iter().any(|line| line.starts_with("/etc/s.toml:4:")), "{found}");
     assert!(
-        lines.iter().any(|line| line.starts_with("/etc/s.toml:3:10: log.format: is a number")),
+        lines.iter().any(|line| line.starts_with("/etc/s.toml:3:10: log.format: must be one of")),
         "{found}"
     );
     assert!(!found.contains("lacks"), "{found}");
