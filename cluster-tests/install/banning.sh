@@ -25,8 +25,9 @@ install -m 640 -g stentor <(stentor cluster key) /etc/stentor/login.secret
 printf '%s\n' '[host.login]' 'provider = "http"' 'http = { url = "http://127.0.0.1:1/", secret_file = "login.secret" }' >>/etc/stentor/stentor.toml
 stentor reload
 for _ in $(seq 12); do
-    [ "$(chat plain $office "$password")" = temporary-auth-failure ]
+    [ "$(chat plain $office "$password")" != success ]
 done
+eventually journal info "refused a login .*temporary-auth-failure.* address=$office"
 cp unbanned.toml /etc/stentor/stentor.toml
 stentor reload
 

@@ -8,7 +8,7 @@
     chat.py register    Mercutio signs up from his client, as docs/public.md allows
     chat.py meeting     the steps of a meeting, on the hosts of docs/jitsi.md
     chat.py share       Tybalt uploads a file, and sends himself its link, which is printed
-    chat.py fetch URL   Tybalt logs in, and downloads that file
+    chat.py fetch URL   Tybalt logs in, prints his mechanism, and downloads that file
     chat.py plain ADDRESS PASSWORD   prints the outcome of one login as Juliet from this IP address
 
 The server is found by DNS, and its certificate must be for the domain and of an authority that the system trusts.
@@ -197,7 +197,7 @@ async def share() -> None:
 
 async def fetch(link: str) -> None:
     tybalt = await Client("tybalt").enter()
-    assert tybalt["feature_mechanisms"].mech.name == "PLAIN"
+    print(tybalt["feature_mechanisms"].mech.name)
     await tybalt.leave()
     assert urlopen(link).read() == FILE
 

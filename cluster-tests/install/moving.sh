@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # docs/migrate.md, with Debian's Prosody on the same machine. To be sourced by newcomer.sh while Stentor has its temporary ports.
-# The client is Debian's slixmpp 1.8, which can log in only with PLAIN.
+# The client is Debian's slixmpp 1.8, whose SCRAM fails at a server that offers channel binding. So it needs PLAIN.
 
 step "Tybalt has an account and a file at Prosody"
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /etc/prosody/old.key -out old.pem -days 2 \
@@ -42,7 +42,7 @@ follow migrate.md "Take over the ports"
 configure migrate.md "Import old uploaded files"
 follow migrate.md "Import old uploaded files"
 eventually openssl s_client -connect share.example.org:5281 -verify_hostname share.example.org -verify_return_error
-chat fetch "$link"
+chat fetch "$link" | grep --line-regexp PLAIN
 
 cp unmoved.toml /etc/stentor/stentor.toml
 systemctl restart stentor
