@@ -72,8 +72,7 @@ fn expired_items_of_an_account_are_deleted() {
 
 #[test]
 fn items_outlast_a_leap_of_the_clock() {
-    let owners =
-        [EntityKey::Node(super::retention::node()), EntityKey::User(stentor_scenarios::bare(HOMES[1]))];
+    let owners = [EntityKey::Node(retention::node()), EntityKey::User(stentor_scenarios::bare(HOMES[1]))];
     for (home, owner) in HOMES.into_iter().zip(owners) {
         let mut scenario = online_scenario();
         creates_at(&mut scenario, home, &[("max_items", "max"), ("item_expire", "3600")]);
