@@ -229,7 +229,7 @@ fn member_does_not_stop_a_single_server() {
     assert!(run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]).status.success());
 
     first.signal(Signal::KILL);
-    first.wait_for_exit();
+    first.process.child().wait().expect("it ends");
     let mut second = ServerProcess::spawn(&mut on(&postgres, other.path(), &["serve"], MEMBER));
     second.wait_for("ready");
     assert!(run(other.path(), &["user", "show", "a@example.org"]).status.success());
@@ -294,7 +294,7 @@ fn restarted_member_avoids_and_names_an_old_primary() {
     assert!(run(folder, &["user", "add", "a@example.org", "--password", "secret"]).status.success());
     assert!(check().status.success());
     server.signal(Signal::KILL);
-    server.wait_for_exit();
+    server.process.child().wait().expect("it ends");
     for (how, folders) in [
         ("part", &[&second.folder, &first.folder][..]),
         ("promote", &[&second.folder]),
