@@ -108,6 +108,7 @@ mod tests {
             }
         }
         assert_eq!(ages, expected);
+        assert!(writes.oldest_age(at(100)).is_zero());
         assert!(writes.pending.is_empty() && writes.refused.is_empty());
     }
 
