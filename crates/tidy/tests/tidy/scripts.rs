@@ -106,3 +106,15 @@ fn package_is_built_with_a_profile_that_fits_the_memory() {
         assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{megabytes} MB, {cores} cores");
     }
 }
+
+#[test]
+fn image_is_built_for_the_named_memory_unless_a_profile_is_named() {
+    for (megabytes, profile, expected) in
+        [("3900", "", "release\n"), ("3900", "dist", "dist\n"), ("9000", "", "dist\n"), ("4g", "", "")]
+    {
+        let script = "source lib/need.sh; source lib/memory.sh; choose_build; echo $profile";
+        let variables = [("STENTOR_BUILD_MEGABYTES", megabytes), ("profile", profile)];
+        let output = run(Command::new("bash").args(["-euc", script]).envs(variables));
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{variables:?}");
+    }
+}
