@@ -51,6 +51,10 @@ impl StandaloneLease for PostgresStore {
     }
 
     fn read_lease(&mut self) -> Result<StandaloneLeaseState, StoreError> {
+        // Otherwise each start of a member would leave an error in PostgreSQL's log.
+        if self.query_lease("SELECT 1 WHERE to_regclass('standalone_lease') IS NOT NULL", &[])?.is_none() {
+            return Ok(StandaloneLeaseState::Absent);
+        }
         match self.query_lease("SELECT coalesce(max(counter), 0) FROM standalone_lease", &[])? {
             Some(row) => row.try_get(0).map(StandaloneLeaseState::Counter).map_err(engine),
             None => Ok(StandaloneLeaseState::Absent),
