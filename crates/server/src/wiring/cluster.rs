@@ -61,6 +61,7 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     tracing::info!(url = config.store.url, "opening the store");
     let claimed_by = config.cluster.as_ref().map(|member| member.id.clone());
     let name = config.cluster.as_ref().map(|member| member.name.clone());
+    let data = config.data.clone();
     let opened = run_blocking(move || {
         if name.is_some() {
             level::refuse_if_old(&*settings)?;
@@ -68,7 +69,7 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
         let mut database = settings.open()?;
         database.check_complete()?;
         if let Some(name) = &name {
-            standalone_lease::refuse_if_held(&mut *database, name)?;
+            standalone_lease::refuse_if_held(&mut *database, name, &data)?;
         }
         claimed_by.map_or(Ok(()), |cluster| database.claim(&cluster))?;
         let secret = database.secret(offered)?;
@@ -78,9 +79,10 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     });
     let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
+        let data = config.data.clone();
         let store = run_blocking(move || {
             let backend = database.standalone_backend()?;
-            standalone_lease::hold(database)?;
+            standalone_lease::hold(database, &data)?;
             level::raise_if_old(Store::from_backend(backend)?)
         });
         return Ok(StartupState::new(store.await??, secret, None));

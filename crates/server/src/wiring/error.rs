@@ -75,6 +75,14 @@ pub(crate) enum ServeError {
          server first"
     )]
     SingleServerRuns(String),
+    /// A single server has run on the database since this member did.
+    #[error(
+        "cluster: a single server has used this database since the member {name} last ran, so {name} does not join. \
+         Nothing was changed. If {name} was removed from the cluster, disable its service. To form a cluster again, \
+         start that server as the first member. If it is gone, delete {}",
+        mark.display()
+    )]
+    FormerMember { name: String, mark: PathBuf },
     /// The stored domains cannot be read, or the configuration does not fit them.
     #[error("domains: {0}")]
     Domains(String),
@@ -137,7 +145,7 @@ impl ServeError {
     pub(crate) fn kind(&self) -> CliErrorKind {
         CliErrorKind::Refused(match self {
             // systemd does not retry after this kind. A member that did would join once the single server is stopped.
-            Self::SingleServerRuns(_) => return CliErrorKind::Configuration,
+            Self::SingleServerRuns(_) | Self::FormerMember { .. } => return CliErrorKind::Configuration,
             Self::Control(ControlBindError::Running { .. }) => ControlErrorKind::Conflict,
             Self::Data { source, .. }
             | Self::Listen { source, .. }

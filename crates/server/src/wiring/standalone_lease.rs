@@ -1,14 +1,27 @@
 //! Keeps a former cluster member from taking the database of a single server.
+//!
+//! The lease shows that a single server runs. But after a power cut, the former member can start first. So a member also
+//! marks its data folder. The single server that becomes the first member of a new cluster has no such mark.
 
-use std::thread;
+use std::path::Path;
+use std::{fs, io, thread};
 
 use stentor_store::limits::STANDALONE_LEASE_INTERVAL;
-use stentor_store::{StandaloneLease, remove_stopped_standalone};
+use stentor_store::{StandaloneLease, StandaloneLeaseState, remove_stopped_standalone};
 
 use super::error::ServeError;
 
+/// The file that marks the data folder of a server whose last start was as a cluster member.
+const MEMBER_MARK: &str = "cluster-member";
+
 /// Creates this single server's lease, and renews it on a thread until the process ends.
-pub(super) fn hold(mut lease: Box<dyn StandaloneLease>) -> Result<(), ServeError> {
+pub(super) fn hold(mut lease: Box<dyn StandaloneLease>, data: &Path) -> Result<(), ServeError> {
+    let mark = data.join(MEMBER_MARK);
+    if let Err(source) = fs::remove_file(&mark)
+        && source.kind() != io::ErrorKind::NotFound
+    {
+        return Err(ServeError::Data { path: mark, source });
+    }
     lease.create_lease().map_err(ServeError::Lane)?;
     let renew = move || {
         loop {
@@ -29,16 +42,29 @@ pub(super) fn hold(mut lease: Box<dyn StandaloneLease>) -> Result<(), ServeError
     spawned.map(drop).map_err(|error| ServeError::TaskFailed(error.to_string()))
 }
 
-/// Fails if a single server runs on the database that `member` is about to join.
-pub(super) fn refuse_if_held(lease: &mut dyn StandaloneLease, member: &str) -> Result<(), ServeError> {
+/// Fails if a single server runs on the database that `member` is about to join, or has run there since `member` did.
+pub(super) fn refuse_if_held(
+    lease: &mut dyn StandaloneLease,
+    member: &str,
+    data: &Path,
+) -> Result<(), ServeError> {
+    let mark = data.join(MEMBER_MARK);
+    if mark.exists() && lease.read_lease().map_err(ServeError::Lane)? != StandaloneLeaseState::Absent {
+        lease.record_refusal(member).map_err(ServeError::Lane)?;
+        return Err(ServeError::FormerMember { name: member.to_owned(), mark });
+    }
     let wait = || {
         tracing::info!("a single server has used the database last; checking whether it still runs");
         wait();
     };
-    if remove_stopped_standalone(lease, member, wait).map_err(ServeError::Lane)? {
-        return Ok(());
+    if !remove_stopped_standalone(lease, member, wait).map_err(ServeError::Lane)? {
+        return Err(ServeError::SingleServerRuns(member.to_owned()));
     }
-    Err(ServeError::SingleServerRuns(member.to_owned()))
+    // An empty file needs no space on the disk, but a member must start even if it cannot be created.
+    if let Err(error) = fs::write(&mark, "") {
+        tracing::warn!(%error, path = %mark.display(), "could not mark the data folder; check its disk");
+    }
+    Ok(())
 }
 
 #[expect(clippy::disallowed_methods, reason = "its threads only wait for the database, and are no arbiters")]

@@ -242,6 +242,23 @@ fn member_does_not_stop_a_single_server() {
     );
     assert!(run(other.path(), &["stop"]).status.success());
     assert_eq!(second.wait_for_exit(), Some(0));
+
+    // Back to a single server. After a power cut, the former member starts first.
+    let start_and_stop = |folder: &Path, settings| {
+        let mut server = ServerProcess::spawn(&mut on(&postgres, folder, &["serve"], settings));
+        server.wait_for("ready");
+        assert!(run(folder, &["stop"]).status.success());
+        assert_eq!(server.wait_for_exit(), Some(0));
+    };
+    start_and_stop(one.path(), &[]);
+    let refused = on(&postgres, other.path(), &["serve"], MEMBER).output().expect("it runs");
+    let why = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(3), "{why}");
+    assert!(why.contains("has used this database since the member a last ran"), "{why}");
+    start_and_stop(one.path(), &[]);
+    // A former member that has become the single server can found a cluster again.
+    start_and_stop(other.path(), &[]);
+    start_and_stop(other.path(), MEMBER);
 }
 
 /// A stand-by takes over, and lacks the last account. The server restarts by itself, and continues with the data that is
