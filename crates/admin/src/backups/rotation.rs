@@ -1,18 +1,28 @@
 //! Decides which backups a new one replaces, also if some were made while the clock was wrong.
 //!
 //! Nothing says which of two distant dates is the wrong one. So a backup counts only against its *series*: itself and the
-//! earlier backups, back to the first gap of a year. All others stay until that series is full, and has to give up one of
-//! its own. By then a right clock would have replaced them too.
+//! earlier backups, back to the first gap of a year. All others stay until the clock is trusted, and that series is full
+//! and has to give up one of its own.
 
 use super::manifest::BackupFolder;
 
 /// The longest time between two backups of a series. A server that was merely off needs no space for two series.
 const GAP_MILLISECONDS_MAX: u64 = 365 * 86_400_000;
-/// The start of 2025, before any release made backups. A clock that says less has lost its time.
-const PLAUSIBLE_TIME_MIN: u64 = 1_735_689_600_000;
+
+/// False if the clock was never set, or has leapt beyond a series and was not confirmed. `expiry_time` is the time by which
+/// stored data expires.
+pub(super) fn is_clock_trusted(expiry_time: u64) -> bool {
+    stentor_files::system_time()
+        .is_some_and(|time| time.as_millis() as u64 <= expiry_time + GAP_MILLISECONDS_MAX)
+}
 
 /// The backups to delete once one was made at `time`. `others` are all but that one, the newest first.
-pub(super) fn replaced(others: &[BackupFolder], time: u64, keep_count: u64) -> Vec<&BackupFolder> {
+pub(super) fn replaced(
+    others: &[BackupFolder],
+    time: u64,
+    keep_count: u64,
+    is_clock_trusted: bool,
+) -> Vec<&BackupFolder> {
     let mut series = Vec::new();
     let mut strays = Vec::new();
     let mut start = time;
@@ -25,11 +35,8 @@ pub(super) fn replaced(others: &[BackupFolder], time: u64, keep_count: u64) -> V
         }
     }
     let mut replaced: Vec<_> = series.into_iter().skip(keep_count.saturating_sub(1) as usize).collect();
-    if !replaced.is_empty() {
-        let is_plausible = |time| time >= PLAUSIBLE_TIME_MIN;
-        replaced.extend(
-            strays.into_iter().filter(|stray| is_plausible(time) || !is_plausible(stray.manifest.time)),
-        );
+    if is_clock_trusted && !replaced.is_empty() {
+        replaced.extend(strays);
     }
     replaced
 }
@@ -41,13 +48,16 @@ mod tests {
 
     const DAY: u64 = 86_400_000;
 
-    /// Makes a backup on each of these days since 1970, and compares the days of those that are left.
+    /// Makes a backup on each of these days since 1970, and compares the days of those that are left. The clock
+    /// is trusted only from day 20,000 to day 24,000.
     fn check(keep_count: u64, days: &[u64], expected: &[u64]) {
         let mut kept: Vec<BackupFolder> = Vec::new();
         for (number, day) in days.iter().enumerate() {
             let time = day * DAY;
-            let deleted: Vec<_> =
-                replaced(&kept, time, keep_count).into_iter().map(|backup| backup.path.clone()).collect();
+            let deleted: Vec<_> = replaced(&kept, time, keep_count, (20_000..24_000).contains(day))
+                .into_iter()
+                .map(|backup| backup.path.clone())
+                .collect();
             kept.retain(|backup| !deleted.contains(&backup.path));
             let manifest = BackupManifest { time, ..BackupManifest::default() };
             kept.push(BackupFolder { path: number.to_string().into(), manifest });
@@ -75,13 +85,14 @@ mod tests {
     #[test]
     fn backups_years_ahead_take_no_place() {
         check(1, &[21_000, 25_000], &[21_000, 25_000]);
-        check(2, &[21_000, 21_001, 25_000, 25_001], &[21_000, 21_001, 25_000, 25_001]);
+        check(2, &[21_000, 21_001, 25_000, 25_001, 25_002], &[21_000, 21_001, 25_001, 25_002]);
         check(3, &[21_000, 25_000, 25_001, 21_001, 21_002], &[21_000, 21_001, 21_002, 25_000, 25_001]);
         check(2, &[21_000, 21_001, 25_000, 25_001, 21_002], &[21_001, 21_002]);
     }
 
     #[test]
-    fn date_that_lasts_for_a_whole_series_counts_as_right() {
-        check(2, &[21_000, 21_001, 25_000, 25_001, 25_002], &[25_001, 25_002]);
+    fn confirmed_date_replaces_the_old_series_once_its_own_is_full() {
+        check(2, &[21_000, 21_001, 23_000, 23_001], &[21_000, 21_001, 23_000, 23_001]);
+        check(2, &[21_000, 21_001, 23_000, 23_001, 23_002], &[23_001, 23_002]);
     }
 }

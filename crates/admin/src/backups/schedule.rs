@@ -206,12 +206,15 @@ impl AdminContext {
         };
         let made = match writer.write(&guard) {
             Err(error) => Err(format!("the backup failed: {}", explain(&error))),
-            Ok(backup) => match writer.delete_replaced(&backup, config.backups.keep_count) {
-                Err(error) => {
-                    Err(format!("the backup was made, but an old one was not deleted: {}", explain(&error)))
+            Ok(backup) => {
+                match writer.delete_replaced(&backup, config.backups.keep_count, self.expiry_time()) {
+                    Err(error) => Err(format!(
+                        "the backup was made, but an old one was not deleted: {}",
+                        explain(&error)
+                    )),
+                    Ok(()) => Ok(backup),
                 }
-                Ok(()) => Ok(backup),
-            },
+            }
         };
         // An error in reading the folder has already failed the backup.
         let _ = self.backups.scan(&writer.folder, config);

@@ -44,14 +44,20 @@ impl BackupWriter {
     }
 
     /// Deletes the backups that `newest` replaces.
-    pub(super) fn delete_replaced(&self, newest: &BackupFolder, keep_count: u64) -> io::Result<()> {
+    pub(super) fn delete_replaced(
+        &self,
+        newest: &BackupFolder,
+        keep_count: u64,
+        expiry_time: u64,
+    ) -> io::Result<()> {
         if newest.manifest.has_damage {
             // Only the older backups have the rows that were lost.
             return Ok(());
         }
         let mut older = manifest::list(&self.folder, &self.server)?;
         older.retain(|backup| backup.manifest.name != newest.manifest.name);
-        for backup in rotation::replaced(&older, newest.manifest.time, keep_count) {
+        let is_clock_trusted = rotation::is_clock_trusted(expiry_time);
+        for backup in rotation::replaced(&older, newest.manifest.time, keep_count, is_clock_trusted) {
             manifest::delete(backup, &self.draft())?;
         }
         Ok(())
