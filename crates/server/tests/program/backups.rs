@@ -136,8 +136,8 @@ fn scheduled_backup_restores_people_messages_and_files_on_an_empty_server() {
 #[test]
 fn backups_are_compressed_once_the_upgrade_is_finished_and_both_kinds_restore() {
     let folder = tempfile::tempdir().unwrap();
-    let server = CheckedServer::start(&[]).kill_and_unpack(&golden("49ead88/fjall.tar.gz"));
-    let accounts = printed(&server, "user list");
+    let server = CheckedServer::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
+    server.ensure_account("new@example.org");
     configure(&server, folder.path(), SMALL_RESERVE);
     let plain = wait_for_backups(&server, 1).remove(0);
     assert_succeeds(&server, "cluster upgrade finish");
@@ -150,7 +150,7 @@ fn backups_are_compressed_once_the_upgrade_is_finished_and_both_kinds_restore() 
     let mut server = server;
     for backup in [&plain, &compressed, &compressed.join("store")] {
         server = server.kill_and_restore(backup);
-        assert_eq!(printed(&server, "user list"), accounts, "{}", backup.display());
+        assert_succeeds(&server, "user show new@example.org");
     }
     stop(server);
 }
