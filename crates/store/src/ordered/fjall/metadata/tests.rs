@@ -84,7 +84,11 @@ fn with_tables() -> StoreFiles {
     drop(table);
     fs::write(store.path().join("rows/0.jnl"), "").unwrap();
     fs::write(outdated, outdated_content).unwrap();
-    read_files(store.path())
+    let mut files = read_files(store.path());
+    // An older manifest may be left. If fjall has only moved a table since, it is as good as the current one.
+    let current = PathBuf::from(manifest(&files, 1));
+    files.retain(|path, _| *path == current || !path.to_string_lossy().starts_with("rows/keyspaces/1/v"));
+    files
 }
 
 /// The path of the manifest that `current` names in this keyspace.
