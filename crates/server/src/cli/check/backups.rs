@@ -83,17 +83,17 @@ mod tests {
     #[test]
     fn folder_needs_the_lines_that_open_it() {
         let read_write = Some("`ReadWritePaths=-/disk/b`");
-        let in_home = Some("`ProtectHome=read-only` and `ReadWritePaths=-/home/b/c`");
+        let in_home = Some("`ProtectHome=read-only` and `ReadWritePaths=-/run/user/b/c`");
         for (folder, properties, expected) in [
             ("/data/backups", "ProtectHome=yes", None),
             ("/disk/b", "ReadWritePaths=-/var/backups/stentor", read_write),
             ("/disk/b", "ReadWritePaths=-/disk/bb /other/disk/b", read_write),
             ("/disk/b", "ReadWritePaths=-/var/backups/stentor -/disk/b", None),
             ("/disk/b", "ReadWritePaths=/disk/", None),
-            ("/home/b/c", "ProtectHome=yes\nReadWritePaths=-/home/b/c", in_home),
-            ("/home/b/c", "ProtectHome=tmpfs\nReadWritePaths=-/home/b/c", in_home),
-            ("/home/b/c", "ProtectHome=tmpfs\nBindPaths=-/home/b/c:/home/b/c:rbind", None),
-            ("/home/b/c", "ProtectHome=read-only\nReadWritePaths=-/home/b", None),
+            ("/run/user/b/c", "ProtectHome=yes\nReadWritePaths=-/run/user/b/c", in_home),
+            ("/run/user/b/c", "ProtectHome=tmpfs\nReadWritePaths=-/run/user/b/c", in_home),
+            ("/run/user/b/c", "ProtectHome=tmpfs\nBindPaths=-/run/user/b/c:/run/user/b/c:rbind", None),
+            ("/run/user/b/c", "ProtectHome=read-only\nReadWritePaths=-/run/user/b", None),
         ] {
             let service = ServiceProperties(format!("ProtectSystem=strict\n{properties}\n"));
             let obstacle = service.obstacle(Path::new(folder), Path::new("/data"));
