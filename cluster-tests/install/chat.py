@@ -17,7 +17,6 @@ The server is found by DNS, and its certificate must be for the domain and of an
 import asyncio
 import base64
 import os
-import re
 import socket
 import ssl
 import sys
@@ -213,7 +212,11 @@ async def plain(source: str, password: str) -> None:
     await reader.readuntil(b"</stream:features>")
     credentials = base64.b64encode(f"\0juliet\0{password}".encode())
     writer.write(b"<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>" + credentials + b"</auth>")
-    print(re.findall(r"<([a-z-]+)", (await reader.readuntil(b"/>")).decode())[-1])
+    element = await reader.readuntil(b">")
+    if not element.startswith(b"<success"):
+        # The condition of a failure or of a stream error.
+        element = await reader.readuntil(b">")
+    print(element.strip(b"</>").split()[0].decode())
     writer.close()
 
 
