@@ -51,7 +51,7 @@ impl LeaseMonitor {
         is_continuous
     }
 
-    /// A reading failed, and the observation starts again.
+    /// The observation starts again, because a reading has failed or this member's own lease had run out.
     pub(super) fn restart(&mut self) {
         self.leases.clear();
     }

@@ -84,6 +84,11 @@ impl ActiveMembership {
 
     /// Extends the lease after a renewal that was sent at `requested_at`. The lease counts from that time.
     pub(super) fn on_renewed(&mut self, requested_at: u64, state: &mut CoordinatorState) {
+        let has_lapsed = self.lease != 0 && requested_at >= self.lease;
+        // The store may have refused all renewals while it still answered readings. The others need time to renew too.
+        if has_lapsed {
+            state.lease_monitor.restart();
+        }
         self.lease = self.lease.max(requested_at + LEASE_MS);
         if !matches!(state.intent, MembershipIntent::Leave(_)) {
             state.actions.push_back(CoordinatorAction::Lease { until: self.lease });

@@ -115,6 +115,8 @@ fn store_outage_moves_no_slots() {
         (2, StoreHealth::Hanging),
         (3, StoreHealth::Failing),
         (4, StoreHealth::Hanging),
+        (5, StoreHealth::ReadOnly),
+        (6, StoreHealth::ReadOnly),
     ] {
         let mut world = settled(seed, &NAMES[..4]);
         let version = world.register.table.version();

@@ -27,6 +27,8 @@ pub(crate) enum StoreHealth {
     Failing,
     /// No request gets a response until the store works again.
     Hanging,
+    /// Only reading works, as with a full disk or a lost synchronous standby.
+    ReadOnly,
 }
 
 pub(crate) struct CoordinatorHarness {
@@ -146,7 +148,13 @@ impl CoordinatorHarness {
         let kind = RegisterRequestKind::from(&request);
         let delay = self.random.between(0, 20);
         match self.store {
-            StoreHealth::Up => {
+            StoreHealth::ReadOnly
+                if !matches!(kind, RegisterRequestKind::Leases | RegisterRequestKind::Table) =>
+            {
+                let reply = RegistryResponse::Failed("read-only".into());
+                self.schedule(delay, at, CoordinatorEvent::Reply(kind, reply));
+            }
+            StoreHealth::Up | StoreHealth::ReadOnly => {
                 let reply = self.apply_request(at, &request);
                 self.schedule(delay, at, CoordinatorEvent::Reply(kind, reply));
             }
