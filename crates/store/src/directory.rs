@@ -16,6 +16,9 @@ pub(crate) const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
 const FILES: &str = "rows";
+/// The folder with the copies of damaged files, and the list of the losses in it.
+pub(crate) const DAMAGE_FOLDER: &str = "damaged";
+pub(crate) const LOSSES: &str = "losses.txt";
 /// The formats of the levels. A format is the layout of rows, and the kinds of values in them.
 const FORMATS: LevelNumbering = LevelNumbering(4);
 const FORMAT_MAX: u32 = FORMATS.number(FormatLevel::NEWEST);
@@ -60,6 +63,11 @@ pub enum StoreDirectoryError {
         /// The system's error.
         error: io::Error,
     },
+}
+
+/// True if the store in this directory has had damage that the operator has not dismissed.
+pub fn has_recorded_damage(directory: &Path) -> bool {
+    directory.join(DAMAGE_FOLDER).join(LOSSES).exists()
 }
 
 /// The directory of an open store. It is unlocked when this is dropped.

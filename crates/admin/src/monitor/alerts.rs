@@ -1,4 +1,5 @@
-//! The health checks of the parts that only this crate sees: certificate files, the disk, the settings and the load.
+//! The health checks of the parts that only this crate sees: certificate files, the disk, the store's files, the
+//! settings and the load.
 
 use std::time::SystemTime;
 
@@ -19,6 +20,7 @@ use crate::{AdminContext, OperationResult, backups};
 pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(certificate_files(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(disks(context)) },
+    HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(damage(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
     super::full_queues::HEALTH,
@@ -82,6 +84,14 @@ const RESTART_ADVICE: &str = "Restart the server to apply the changed settings";
 /// True for the alert about settings that wait for a restart.
 pub(crate) fn is_restart_alert(alert: &HealthAlert) -> bool {
     alert.text.starts_with(RESTART_ADVICE)
+}
+
+async fn damage(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let Some(store) = context.config().store.embedded() else { return Ok(Vec::new()) };
+    let has_damage = spawn_blocking(move || stentor_store::has_recorded_damage(&store.directory)).await;
+    let text = "A file of the store was damaged, and data may be lost. `stentor store check` lists the losses. To \
+                dismiss this, delete the store's folder `damaged`.";
+    Ok(Vec::from_iter(matches!(has_damage, Ok(true)).then(|| AlertSubject::Database.warning(text))))
 }
 
 async fn settings(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use stentor_testkit::checked::wait_for;
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 use stentor_testkit::tools::require;
 
@@ -85,8 +86,11 @@ fn check_reports_damage_and_backup_saves_the_rest() {
     assert_damage_is_reported();
     let server = ServerProcess::start(folder);
     assert_damage_is_reported();
-    drop(server);
+    let is_in_status = || run_command(&["status"]).1.contains("A file of the store was damaged");
+    assert!(is_in_status());
     fs::remove_dir_all(folder.join("data/store/damaged")).unwrap();
+    wait_for("the warning ends", || !is_in_status());
+    drop(server);
     assert_eq!(run_command(&["store", "check"]).0, Some(0));
 }
 

@@ -14,6 +14,7 @@
 //! again, also by a program that does not know the file.
 
 use super::quarantine;
+use super::salvage::entries;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -30,6 +31,8 @@ const TRAILER: [u8; 4] = *b"FJL\x03";
 const ITEM_HEAD: usize = 2 + 8 + 2 + 4 + 4;
 /// Bytes that are copied in one go.
 const COPY_CHUNK_BYTES: usize = 64 * 1024;
+/// The folder of fjall's keyspaces. It is created after the first journal.
+pub(super) const KEYSPACES: &str = "keyspaces";
 /// The file beside the engine's folder with one line: the name of the newest journal at the last close, and its length.
 const LENGTH_FILE: &str = "journal-length";
 
@@ -54,6 +57,14 @@ pub(super) fn is_used(files: &Path) -> io::Result<bool> {
 pub(super) fn repair_journals(files: &Path) -> io::Result<()> {
     let journals = journals(files)?;
     let record = files.with_file_name(LENGTH_FILE);
+    // fjall always keeps one. Without its keyspaces, somebody has removed the whole folder to get an empty store.
+    if journals.is_empty() && !entries(&files.join(KEYSPACES))?.is_empty() {
+        quarantine::record_missing(
+            files,
+            &files.join("*.jnl"),
+            "the journal is missing, with the latest commits",
+        )?;
+    }
     // fjall starts again with the first journal's name, and the record does not describe that file.
     if journals.is_empty() && record.exists() {
         fs::remove_file(record)?;

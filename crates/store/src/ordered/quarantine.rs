@@ -1,18 +1,24 @@
 //! The folder `damaged` beside the engine's files. It has a copy of each file that a repair has changed, and the list
 //! of the losses. The operator dismisses them by deleting the folder.
 
-use crate::directory::MODE;
+use crate::directory::{DAMAGE_FOLDER, LOSSES, MODE};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use stentor_files::{create_folder, sync_tree};
 
-const FOLDER: &str = "damaged";
-const LOSSES: &str = "losses.txt";
-
 /// Copies a damaged file before it is changed, and records the loss. `files` is the engine's folder.
 pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
-    record(files, file, loss, &[file.to_owned()])?;
+    record_loss(files, file, loss, &[file.to_owned()])
+}
+
+/// Records the loss of a whole file.
+pub(super) fn record_missing(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
+    record_loss(files, file, loss, &[])
+}
+
+fn record_loss(files: &Path, file: &Path, loss: &str, originals: &[PathBuf]) -> io::Result<()> {
+    record(files, file, loss, originals)?;
     tracing::error!(
         file = %file.display(), loss,
         "a file of the store is damaged; continuing without that part. Run `stentor store check`, and \
@@ -34,7 +40,7 @@ pub(super) fn keep_metadata(files: &Path, part: &Path, originals: &[PathBuf]) ->
 
 /// Copies the originals, and adds a line to the list of losses.
 fn record(files: &Path, damaged: &Path, loss: &str, originals: &[PathBuf]) -> io::Result<()> {
-    let folder = files.with_file_name(FOLDER);
+    let folder = files.with_file_name(DAMAGE_FOLDER);
     create_folder(&folder, MODE)?;
     let number = losses(files)?.len() + 1;
     let mut copies = Vec::new();
@@ -59,7 +65,7 @@ fn record(files: &Path, damaged: &Path, loss: &str, originals: &[PathBuf]) -> io
 
 /// The losses, oldest first.
 pub(super) fn losses(files: &Path) -> io::Result<Vec<String>> {
-    match fs::read(files.with_file_name(FOLDER).join(LOSSES)) {
+    match fs::read(files.with_file_name(DAMAGE_FOLDER).join(LOSSES)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         text => Ok(String::from_utf8_lossy(&text?).lines().map(str::to_owned).collect()),
     }

@@ -154,6 +154,16 @@ fn damaged_end_of_a_closed_store_is_reported_once() {
 }
 
 #[test]
+fn missing_journal_is_reported_once() {
+    let fixture = PowerLossFixture::after(3);
+    fs::remove_file(fixture.journal()).unwrap();
+    for _ in 0..2 {
+        let losses = fixture.open().unwrap().reader().repair().unwrap();
+        assert!(matches!(&*losses, [one] if one.contains("the journal is missing")), "{losses:?}");
+    }
+}
+
+#[test]
 fn new_journal_is_not_compared_with_a_deleted_one() {
     let fixture = PowerLossFixture::after(3);
     fixture.open().unwrap().reader().on_close().unwrap();

@@ -11,6 +11,7 @@
 use super::manifest::{KeyspaceFolder, read_or_empty, replace_file};
 use super::open_rows;
 use crate::backend::StoreError;
+use crate::ordered::journal::KEYSPACES;
 use crate::ordered::quarantine;
 use crate::ordered::salvage::entries;
 use fjall::Database;
@@ -21,7 +22,6 @@ use std::path::{Path, PathBuf};
 const VERSION_FILE: &str = "version";
 const VERSION: &[u8] = b"FJL\x03";
 const LOCK_FILE: &str = "lock";
-const KEYSPACES: &str = "keyspaces";
 const CATALOG: &str = "keyspaces/0";
 
 /// Repairs the metadata of a database that has had commits. `files` is the engine's folder.
