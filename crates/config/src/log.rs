@@ -39,3 +39,19 @@ impl ConfigSection for LogConfig {
         live("filter", &FieldBinding(|config: &mut Self| &mut config.filter, LogFilterRule)),
     ];
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+
+    #[test]
+    fn filter_that_is_no_level_gets_a_warning() {
+        for (filter, count) in
+            [("warning", 1), ("WARN", 0), ("off", 0), ("stentor", 0), ("stentor_net=debug", 0)]
+        {
+            let text = format!("log.filter = '{filter}'\n[[host]]\ndomain = 'a.org'");
+            let warnings = Config::parse("s".as_ref(), &text, &[]).unwrap().warnings;
+            assert_eq!(warnings.list().len(), count, "{filter}: {warnings}");
+        }
+    }
+}

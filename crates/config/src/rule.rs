@@ -366,6 +366,15 @@ impl ValueRule<String> for LogFilterRule {
             reader.report(&node.location, format!("is {text:?}: {error}"), self.allowed());
             return None;
         }
+        // A word that is no level, such as "warning", is taken for the name of a module.
+        let is_module = |part: &str| {
+            let is_word = part.chars().all(|letter| letter.is_ascii_alphabetic());
+            is_word && part != "stentor" && part.parse::<tracing::level_filters::LevelFilter>().is_err()
+        };
+        if text.split(',').all(is_module) {
+            let message = format!("is {text:?}, which is no level, so nothing is logged");
+            reader.warn(&node.location, message, self.allowed());
+        }
         Some(text.to_owned())
     }
 

@@ -35,6 +35,13 @@ pub(super) fn run(source: &ConfigSource, path: &Path, output: &CliOutput) -> Res
             with_checked_store(&config, output, |store| Ok(write_backup(store, backup.path.clone())?))
         }
     })?;
+    // Scripts may use these file names, so the slip is not refused.
+    if let Some(word @ ("list" | "create")) = path.to_str() {
+        let text = format!(
+            "this wrote a backup to the file {word}. If you meant `stentor backups {word}`, delete it"
+        );
+        output.print_warning(&text, None);
+    }
     output.print(&report, |report| backup.format_output(report))
 }
 

@@ -94,6 +94,15 @@ fn check_reports_damage_and_backup_saves_the_rest() {
     assert_eq!(run_command(&["store", "check"]).0, Some(0));
 }
 
+#[test]
+fn backup_in_place_of_backups_gets_a_warning() {
+    let folder = initialised();
+    let _server = ServerProcess::start(folder.path());
+    let output = stentor(folder.path(), &["backup", "list"]).current_dir(folder.path()).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("`stentor backups list`"), "{said}");
+}
+
 /// Left alone, fjall would delete all rows for the lack of this file.
 #[test]
 fn missing_metadata_is_rebuilt_logged_and_reported() {
