@@ -12,29 +12,36 @@ use stentor_entity_core::registry::RegistryRequest;
 use stentor_store::EXPIRY_TIME_RECORD;
 
 use crate::health::{AlertSubject, HealthCheck, HealthScope};
-use crate::limits::{EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD};
+use crate::limits::{CLOCK_LEAP_MAX, EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD};
 use crate::{ControlError, ControlResult, JobContext};
 use clock::{ClockVerdict, ExpiryClock, ExpiryTimeRecord};
 
 const ADVICE: &str = "If the clock is wrong, set it. If it is right, run `stentor clock confirm`";
 
-/// Reports a leap that waits for its confirmation.
+/// Reports a clock that is not set, or far from the time for expiry.
 pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
-        let mut alerts = Vec::new();
-        if let Some(clock) = context.update_expiry_clock(|_, _| {})
-            && clock.verdict() == ClockVerdict::Leapt
-        {
-            alerts.push(AlertSubject::Job.warning(format!(
-                "The clock has leapt from {} to {}, so the expiry of files, messages and deleted accounts waits. {ADVICE}",
-                JobContext::timestamp(clock.time()),
-                JobContext::timestamp(JobContext::now()),
-            )));
-        }
-        Box::pin(std::future::ready(Ok(alerts)))
+        let text = clock_problem(context.update_expiry_clock(|_, _| {}));
+        Box::pin(std::future::ready(Ok(Vec::from_iter(text.map(|text| AlertSubject::Job.warning(text))))))
     },
 };
+
+fn clock_problem(clock: Option<ExpiryClock>) -> Option<String> {
+    let Some(wall) = wall_clock() else {
+        return Some("The server's clock is not set. Set it, for example with NTP.".to_owned());
+    };
+    let clock = clock?;
+    let [from, to] = [clock.time(), wall].map(JobContext::timestamp);
+    if clock.verdict() == ClockVerdict::Leapt {
+        return Some(format!(
+            "The clock has leapt from {from} to {to}, so the expiry of files, messages and deleted accounts waits. \
+             {ADVICE}"
+        ));
+    }
+    let has_gone_back = clock.time().saturating_sub(wall) > CLOCK_LEAP_MAX.as_millis() as u64;
+    has_gone_back.then(|| format!("The clock has gone back from {from} to {to}. {ADVICE}"))
+}
 
 /// The state of a member's time for expiry.
 #[derive(Default)]

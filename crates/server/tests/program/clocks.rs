@@ -109,6 +109,12 @@ fn expiry_waits_after_a_leap_until_the_time_is_confirmed() {
     assert!(!asks_for_confirmation(&server));
     let server = clock.restart(server, 5 * YEAR);
     assert_eq!(remaining(&server, &file), [false; 3]);
+
+    // The confirmed time was wrong after all.
+    clock.set_days_ahead(0);
+    assert!(asks_for_confirmation(&server));
+    assert_succeeds(&server, "clock confirm");
+    assert!(!asks_for_confirmation(&server));
     stop(server);
 }
 
@@ -117,6 +123,7 @@ fn expiry_waits_after_a_leap_until_the_time_is_confirmed() {
 fn data_from_a_clock_that_was_not_set_expires_no_earlier() {
     let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
     let server = clock.restart(server, -25 * YEAR);
+    assert!(server.run_json(&["status"])["concerns"].to_string().contains("clock is not set"));
     let file = store_data(&server);
     let server = clock.restart(server, 0);
     assert!(!asks_for_confirmation(&server));
