@@ -68,6 +68,15 @@ CONFLICTS = [
 DESCRIPTIONS = [
     (f"^49ead88 > /api/v1/(status|overview): removed the `{subject}` enum value .*subject`", CLOSED_SUBJECTS)
     for subject in SUBJECTS_OF_0_3
+] + [
+    (UP_TO_0_1 + f"/api/v1/(status|overview): added the new `{subject}` enum value .*subject`",
+     "0.2.0 released this subject, and programs for it rely on it")
+    for subject in ["script", "push", "block-list"]
+] + [
+    ("^f7c30a5 > /api/v1/overview: added the new `(directory|job|provider|report|settings|webhook)` enum .*subject`",
+     "0.1.0 released these subjects, and programs for it rely on them"),
+    (r"^f7c30a5 > /api/v1/(status|user.show): .*`(uploads(/free_bytes|/used_bytes)?|disabled(/age_seconds|/reason)?)`",
+     "the same object has got a schema name, which oasdiff takes for another type; the file of 0.1.0 has that name"),
 ]
 PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + REPAIRED_BREAKS + CONFLICTS]
 

@@ -41,6 +41,20 @@ def with_events_as_response(description: Any) -> Any:
     return description | {"paths": description["paths"] | {EVENTS: events}, "webhooks": webhooks}
 
 
+def with_plain_enums(value: Any) -> Any:
+    """Early releases wrote a closed list as alternatives of one word each. To oasdiff, that is another type."""
+    if isinstance(value, list):
+        return [with_plain_enums(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    value = {key: with_plain_enums(item) for key, item in value.items()}
+    words = value.get("oneOf")
+    if isinstance(words, list) and all(isinstance(word.get("const"), str) for word in words):
+        del value["oneOf"]
+        return value | {"type": "string", "enum": [word["const"] for word in words]}
+    return value
+
+
 def is_breaking(change: dict[str, Any]) -> bool:
     """Unlike oasdiff, this allows a new kind of event, and no removal from what a generated client has a name for."""
     if change.get("path") == EVENTS and NEW_EVENT.search(change["text"]):
@@ -53,7 +67,7 @@ def breaks(old: Any, new: Any) -> list[str]:
     with tempfile.TemporaryDirectory() as folder:
         files = [Path(folder, "old.json"), Path(folder, "new.json")]
         for file, description in zip(files, [old, new], strict=True):
-            file.write_text(json.dumps(with_events_as_response(description)))
+            file.write_text(json.dumps(with_plain_enums(with_events_as_response(description))))
         flags = ["--format=json", "--allow-external-refs=false"]
         changes = subprocess.check_output([OASDIFF, "changelog", *flags, *files])
     return [f"{change.get('path', 'components')}: {change['text']} [{change['id']}]"

@@ -53,8 +53,6 @@ TOURS = {
 REACHED = "reached"
 # The commits that serve no OpenAPI file.
 WITHOUT_API = ["f09b3d7", "2da2d77"]
-# The commits whose file is not recorded yet. `scripts/add-release` does that.
-WITHOUT_RECORDED_DESCRIPTION = ["f7c30a5", "06ba523", "847f005"]
 
 
 def sessions_of(release: Release) -> dict[str, Callable[[Session], None]]:
@@ -154,7 +152,7 @@ def unexplained(lines: list[str], reasons: list[tuple[str, str]], file: str) -> 
 def describe(program: str) -> None:
     current, released = json.loads(description_of(program)), description.released()
     breaks = [f"{commit} > {line}" for commit, old in released.items() for line in description.breaks(old, current)]
-    commits = {commit for commit, _ in recordings()} - {*released, *WITHOUT_API, *WITHOUT_RECORDED_DESCRIPTION}
+    commits = {commit for commit, _ in recordings()} - {*released, *WITHOUT_API}
     conclude([*unexplained(breaks, accepted.DESCRIPTIONS, "accepted.py"), *description.misjudged_plants(current),
               *(f"{commit}: its OpenAPI file is not recorded" for commit in commits)])
 
