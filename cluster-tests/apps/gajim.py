@@ -14,6 +14,8 @@ from view import Message, View
 
 NAME = "org.gajim.Gajim"
 APPLICATION = "/org/gajim/Gajim"
+REMOTE_OBJECT = "/org/gajim/dbus/RemoteObject"
+REMOTE_INTERFACE = "org.gajim.dbus.RemoteInterface"
 WINDOW = f"{APPLICATION}/window/1"
 # Values in its history.
 PENDING = 1
@@ -73,15 +75,12 @@ class Gajim:
         return has_keys and f"Request finished: {self.jid}" in output and self.has_remote_control()
 
     def has_remote_control(self):
-        """It has one some seconds after it starts."""
-        return (
-            "RemoteObject"
-            in self.desktop.call(NAME, "/org/gajim/dbus", "org.freedesktop.DBus.Introspectable.Introspect")[0]
-        )
+        """It has one some seconds after it starts. The object appears on the bus before its interface does."""
+        introspect = "org.freedesktop.DBus.Introspectable.Introspect"
+        return REMOTE_INTERFACE in self.desktop.call(NAME, REMOTE_OBJECT, introspect)[0]
 
     def ask(self, method, *texts):
-        remote = "org.gajim.dbus.RemoteInterface"
-        return self.desktop.call(NAME, "/org/gajim/dbus/RemoteObject", f"{remote}.{method}", repr(texts))[0]
+        return self.desktop.call(NAME, REMOTE_OBJECT, f"{REMOTE_INTERFACE}.{method}", repr(texts))[0]
 
     def listed_chats(self):
         [(workspaces,)] = rows(self.settings, "select settings from settings where name = 'workspaces'")
