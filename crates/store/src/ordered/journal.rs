@@ -124,7 +124,7 @@ fn repair_journal(files: &Path, path: &Path, is_newest: bool) -> io::Result<()> 
     }
     if is_newest || !rest.is_empty() {
         file.rewind()?;
-        match replace(path, file.take(end).chain(&*later)) {
+        match replace_file(path, file.take(end).chain(&*later)) {
             // Without room for a copy, the old file stays in use.
             Err(error) if is_full(&error) && rest.is_empty() => {}
             replaced => replaced?,
@@ -244,9 +244,9 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Replaces a journal. Removes the copy if this fails: on a nearly full disk, it would take the space that the next
-/// commits need.
-fn replace(path: &Path, content: impl Read) -> io::Result<()> {
+/// Replaces a file of the engine. Removes the copy if this fails: on a nearly full disk, it would take the space that
+/// the next commits need.
+pub(super) fn replace_file(path: &Path, content: impl Read) -> io::Result<()> {
     let draft = path.with_extension("new");
     if let Err(error) = write_copy(content, &draft).and_then(|()| fs::rename(&draft, path)) {
         // The original error matters more than a failure to clean up.

@@ -6,8 +6,9 @@
 //! The tables alone cannot replace a manifest. Those that a merge has replaced stay for a while, and can have rows whose
 //! deletion is no longer recorded anywhere. So the store keeps a copy of the manifest.
 
+use crate::ordered::journal::replace_file;
 use crate::ordered::salvage::entries;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Cursor, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -80,7 +81,7 @@ impl KeyspaceFolder {
     pub(super) fn install_manifest(&self, manifest: &[u8]) -> io::Result<()> {
         let number = self.numbers("", "v")?.last().map_or(0, |newest| newest.saturating_add(1));
         replace_file(&self.0.join(format!("v{number}")), manifest)?;
-        replace_file(&self.0.join(CURRENT_FILE), &encode_current(number, manifest))
+        replace_file(&self.0.join(CURRENT_FILE), &*encode_current(number, manifest))
     }
 
     /// The manifest for these tables, with the checksums of their files. `None` if one is missing.
@@ -202,14 +203,4 @@ pub(super) fn read_or_empty(path: &Path) -> io::Result<Vec<u8>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         read => read.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))),
     }
-}
-
-/// Writes the file under another name first, so that a crash leaves no incomplete one.
-pub(super) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
-    let draft = path.with_extension("new");
-    let mut file = File::create(&draft)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    stentor_files::sync_name(path)
 }

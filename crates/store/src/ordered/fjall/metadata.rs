@@ -8,10 +8,10 @@
 //! | `keyspaces/0/` | the catalog: the name and the options of the keyspace with the rows | taken from a new database |
 //! | `keyspaces/1/current`, `v0`, `v1`, ... | the tables with the rows | `manifest.rs` |
 
-use super::manifest::{KeyspaceFolder, read_or_empty, replace_file};
+use super::manifest::{KeyspaceFolder, read_or_empty};
 use super::open_rows;
 use crate::backend::StoreError;
-use crate::ordered::journal::KEYSPACES;
+use crate::ordered::journal::{KEYSPACES, replace_file};
 use crate::ordered::quarantine;
 use crate::ordered::salvage::entries;
 use fjall::Database;
