@@ -1,15 +1,10 @@
 # shellcheck shell=bash
 # The part of newcomer.sh that follows docs/backup.md to another disk, and to a folder below /home.
 
-# until_printed PATTERN COMMAND...: waits until the command prints the pattern.
-until_printed() {
-    for _ in $(seq 600); do
-        "${@:2}" >printed 2>&1 || true
-        ! grep -- "$1" printed || return 0
-        sleep 0.1
-    done
-    cat printed
-    exit 1
+# prints PATTERN COMMAND...: true if the command prints the pattern, whatever its exit code. Otherwise shows its output.
+prints() {
+    "${@:2}" >printed 2>&1 || true
+    grep -- "$1" printed || { cat printed; false; }
 }
 
 # move_backups FOLDER [HEADING]: follows the page with this folder, after the steps below HEADING. `stentor check` must warn
@@ -17,11 +12,11 @@ until_printed() {
 move_backups() {
     sed "s|/mnt/backup/stentor|$1|g" "$HERE/backup.md" >"$HERE/own-folder.md"
     configure own-folder.md "Back up to another disk"
-    until_printed "systemd does not let the server write to $1" stentor check
+    eventually prints "systemd does not let the server write to $1" stentor check
     [ $# = 1 ] || follow backup.md "$2"
     follow own-folder.md "Back up to another disk" | tee followed
     [ "$(grep -c 'backups.folder' followed)" = 0 ]
-    until_printed "$1/stentor-" stentor backups list
+    eventually prints "$1/stentor-" stentor backups list
 }
 
 cp /etc/stentor/stentor.toml before-disks.toml
@@ -34,17 +29,17 @@ step "The server starts without that disk, and continues its backups once it is 
 systemctl stop stentor
 umount /mnt/backup
 systemctl start stentor
-until_printed "is not mounted" stentor status
+eventually prints "is not mounted" stentor status
 chat both
 mount --bind disk /mnt/backup
-until_printed "is made and verified" stentor backups create
+eventually prints "is made and verified" stentor backups create
 
 step "A writable folder below the mount point stays empty"
 systemctl stop stentor
 umount /mnt/backup
 install -d -o stentor /mnt/backup/stentor
 systemctl start stentor
-until_printed "is not mounted" stentor backups create
+eventually prints "is not mounted" stentor backups create
 rmdir /mnt/backup/stentor
 
 useradd --create-home keeper
@@ -55,7 +50,7 @@ step "The server starts without that folder"
 systemctl stop stentor
 userdel --remove --force keeper
 systemctl start stentor
-until_printed "the backup failed" stentor status
+eventually prints "the backup failed" stentor status
 
 cp before-disks.toml /etc/stentor/stentor.toml
 rm -r /etc/systemd/system/stentor.service.d
