@@ -11,6 +11,7 @@ use super::identity::GossipIdentity;
 use super::{PREFIX_BYTES, seal};
 use crate::limits::{
     GOSSIP_DATAGRAM_BYTES_MAX, GOSSIP_PROBE_INTERVAL, GOSSIP_PROBE_TIMEOUT, GOSSIP_SUSPICION_TIMEOUT,
+    GOSSIP_TICK,
 };
 
 const MESSAGE_BYTES_MAX: NonZeroUsize =
@@ -36,7 +37,7 @@ pub(super) fn config(members: usize) -> foca::Config {
         periodic_announce: None,
         periodic_announce_to_down_members: None,
         periodic_gossip: Some(PeriodicParams {
-            frequency: Duration::from_millis(200),
+            frequency: GOSSIP_TICK,
             num_members: const { NonZeroUsize::new(3).unwrap() },
         }),
         ..foca::Config::simple()

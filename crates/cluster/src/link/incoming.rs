@@ -1,7 +1,8 @@
 //! The incoming half of a link: splits the peer's bytes into frames, acknowledges them, and grants credit to the
 //! peer.
 
-use crate::limits::{ACK_DELAY_MS, CREDIT_BYTES, CREDIT_EVENTS, UNACKNOWLEDGED_FRAMES_MAX};
+use super::schedule::StatusSchedule;
+use crate::limits::{CREDIT_BYTES, CREDIT_EVENTS, UNACKNOWLEDGED_FRAMES_MAX};
 use crate::wire::{
     ControlFrame, Frame, FrameClass, HandshakeError, LinkHello, LinkStatus, ReceivedCounts, WireError,
 };
@@ -50,8 +51,8 @@ pub(super) struct LinkReceiver {
     table: u64,
     /// The last status that was sent on this connection.
     last_status: Option<LinkStatus>,
-    /// Since when a status is due.
-    status_due_since: Option<u64>,
+    /// When to report the changes since then, unless another frame takes them along.
+    status_due_at: Option<u64>,
     was_held: bool,
 }
 
@@ -66,7 +67,7 @@ impl Default for LinkReceiver {
             granted: CreditCost::default(),
             table: 0,
             last_status: None,
-            status_due_since: None,
+            status_due_at: None,
             was_held: false,
         }
     }
@@ -160,7 +161,7 @@ impl LinkReceiver {
     /// A connection begins. The peer knows neither this member's table nor its credit on it.
     pub(super) fn on_connected(&mut self) {
         self.last_status = None;
-        self.status_due_since = None;
+        self.status_due_at = None;
     }
 
     /// The connection has ended. Frames that were not read are sent again.
@@ -170,8 +171,8 @@ impl LinkReceiver {
         self.on_connected();
     }
 
-    pub(super) fn status_due_since(&self) -> Option<u64> {
-        self.status_due_since
+    pub(super) fn status_due_at(&self) -> Option<u64> {
+        self.status_due_at
     }
 
     fn status(&self, table: u64) -> LinkStatus {
@@ -181,11 +182,11 @@ impl LinkReceiver {
     }
 
     /// True if a status must be sent, even if there is nothing else to write.
-    pub(super) fn needs_status(&mut self, now: u64, table: u64) -> bool {
+    pub(super) fn needs_status(&mut self, now: u64, table: u64, schedule: StatusSchedule) -> bool {
         let status = self.status(table);
         let Some(last_status) = self.last_status else { return true };
         if status == last_status {
-            self.status_due_since = None;
+            self.status_due_at = None;
             return false;
         }
         let frames = status.received.events - last_status.received.events + status.received.responses
@@ -193,8 +194,8 @@ impl LinkReceiver {
         let is_urgent = frames >= UNACKNOWLEDGED_FRAMES_MAX
             || status.events_max - last_status.events_max >= self.credit.events / 4
             || status.bytes_max - last_status.bytes_max >= self.credit.bytes / 4;
-        let since = *self.status_due_since.get_or_insert(now);
-        is_urgent || now >= since + ACK_DELAY_MS
+        let due_at = *self.status_due_at.get_or_insert_with(|| schedule.ack_at(now));
+        is_urgent || now >= due_at
     }
 
     /// The frame with the current status.
@@ -202,7 +203,7 @@ impl LinkReceiver {
         let status = self.status(table);
         self.last_status = Some(status);
         self.granted = CreditCost { events: status.events_max, bytes: status.bytes_max };
-        self.status_due_since = None;
+        self.status_due_at = None;
         ControlFrame::Status(status).encode().ok().map(|frame| frame.bytes().clone())
     }
 }

@@ -13,11 +13,10 @@
 mod budget;
 mod incoming;
 mod outgoing;
+mod schedule;
 mod settings;
 
-use crate::limits::{
-    ACK_DELAY_MS, BACKOFF_MAX_MS, BACKOFF_MS, CONNECT_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, PEER_TIMEOUT_MS,
-};
+use crate::limits::{BACKOFF_MAX_MS, BACKOFF_MS, CONNECT_TIMEOUT_MS, PEER_TIMEOUT_MS};
 use crate::wire::{
     EncodedFrame, Frame, FrameClass, HandshakeError, LinkHello, LinkStatus, ReceivedCounts, WireError,
     WireVersion,
@@ -26,6 +25,7 @@ use budget::BudgetReservation;
 use bytes::{Bytes, BytesMut};
 use incoming::{LinkInput, LinkReceiver};
 use outgoing::SendQueue;
+use schedule::StatusSchedule;
 use std::collections::VecDeque;
 use stentor_engine::{Backoff, InjectedBugs};
 
@@ -87,6 +87,7 @@ enum LinkState {
 pub struct Link {
     settings: LinkSettings,
     limits: LinkLimits,
+    schedule: StatusSchedule,
     state: LinkState,
     attempts: u32,
     /// The link's own frames, which are written before all others.
@@ -104,6 +105,7 @@ impl Link {
     pub fn new(now: u64, settings: LinkSettings, table: u64) -> Self {
         let connect_at = (settings.me < settings.peer).then_some(now);
         Self {
+            schedule: StatusSchedule::new(settings.me),
             settings,
             limits: LinkLimits::default(),
             state: LinkState::Disconnected { connect_at },
@@ -260,8 +262,8 @@ impl Link {
         out.extend(self.control.drain(..));
         if let LinkState::Up { written, .. } = &mut self.state {
             let has_more = self.responses.has_next() || self.events.has_next();
-            let is_due =
-                now >= *written + HEARTBEAT_INTERVAL_MS || self.incoming.needs_status(now, self.table);
+            let is_due = now >= self.schedule.heartbeat_at(*written)
+                || self.incoming.needs_status(now, self.table, self.schedule);
             if has_more || is_due {
                 out.extend(self.incoming.encode_status(self.table));
                 let left = self.responses.write(bytes_max, out);
@@ -278,8 +280,8 @@ impl Link {
             LinkState::Disconnected { connect_at } => connect_at,
             LinkState::Connecting { until } | LinkState::Handshaking { until } => Some(until),
             LinkState::Up { last_received, written } => {
-                let ack_at = self.incoming.status_due_since().map_or(u64::MAX, |since| since + ACK_DELAY_MS);
-                Some((last_received + PEER_TIMEOUT_MS).min(written + HEARTBEAT_INTERVAL_MS).min(ack_at))
+                let ack_at = self.incoming.status_due_at().unwrap_or(u64::MAX);
+                Some((last_received + PEER_TIMEOUT_MS).min(self.schedule.heartbeat_at(written)).min(ack_at))
             }
         }
     }

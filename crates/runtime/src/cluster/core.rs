@@ -18,6 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use stentor_cluster::arbiter::{ArbiterReport, HandoverProgress, rerouted};
+use stentor_cluster::limits::GOSSIP_TICK;
 use stentor_cluster::link::{Link, LinkBudget, LinkSettings};
 use stentor_cluster::wire::WireVersion;
 use stentor_cluster::{
@@ -197,7 +198,9 @@ impl ClusterCore {
         let leaving = self.leaving.map(|until| until.min(now_ms() + LEAVE_POLL_INTERVAL_MS));
         let deadlines = self.coordinator.next_deadline().into_iter().chain(leaving);
         let deadlines = deadlines.map(Duration::from_millis);
-        let next = deadlines.chain(self.gossip.as_ref().map(Gossip::next_deadline)).min();
+        // Gossip waits for the next renewal, unless the store hangs.
+        let gossip = self.gossip.as_ref().map(|gossip| gossip.next_deadline() + GOSSIP_TICK);
+        let next = deadlines.chain(gossip).min();
         next.map_or(Duration::from_secs(1), |next| next.saturating_sub(now()))
     }
 

@@ -6,6 +6,7 @@ mod seeded;
 
 use core::time::Duration;
 use network::{GossipNetwork, NetworkFaults, address, keys};
+use stentor_cluster::limits::GOSSIP_PROBE_INTERVAL;
 use stentor_cluster::{GossipError, GossipEvent};
 use stentor_engine::MemberId;
 
@@ -86,7 +87,7 @@ fn living_member_declared_down_returns() {
         network.run_until(seconds(20), GossipNetwork::has_converged);
         network.cut_off.insert(MemberId(1));
         network.run_until(seconds(10), GossipNetwork::has_converged);
-        network.run(seconds(10));
+        network.run(GOSSIP_PROBE_INTERVAL * 20);
         let alive = network.nodes[&MemberId(1)].gossip.alive().count();
         assert!(size > 10 || alive == 0, "all others are down to it, which takes a probe of each: {alive}");
         network.cut_off.clear();

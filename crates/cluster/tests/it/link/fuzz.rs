@@ -1,7 +1,9 @@
 //! Body of a fuzz target for links. The bytes come from a faulty peer at the other end.
 
 use bytes::{Bytes, BytesMut};
-use stentor_cluster::limits::{BACKOFF_MAX_MS, CREDIT_BYTES, CREDIT_EVENTS, HEARTBEAT_INTERVAL_MS};
+use stentor_cluster::limits::{
+    ACK_DELAY_MS, BACKOFF_MAX_MS, CREDIT_BYTES, CREDIT_EVENTS, HEARTBEAT_INTERVAL_MS,
+};
 use stentor_cluster::link::{Link, LinkEvent, LinkSettings};
 use stentor_cluster::wire::{
     Frame, FrameClass, FramePayload, LinkHello, ReceivedCounts, WireVersion, encode,
@@ -186,7 +188,7 @@ fn check_recovery(mut link: Link, connects: bool) -> u64 {
             assert_eq!(count(FrameClass::Response), WAITING - responses, "answers need no credit");
             assert!(count(FrameClass::Event) <= WAITING - events);
             assert_eq!(
-                transmit(&mut link, now + HEARTBEAT_INTERVAL_MS).len(),
+                transmit(&mut link, now + HEARTBEAT_INTERVAL_MS + ACK_DELAY_MS).len(),
                 1,
                 "a heartbeat, and nothing twice"
             );

@@ -3,8 +3,8 @@
 use super::pair::{LinkPair, settings};
 use bytes::{Bytes, BytesMut};
 use stentor_cluster::limits::{
-    BACKOFF_MAX_MS, CREDIT_EVENTS, HEARTBEAT_INTERVAL_MS, LINK_BYTES_MAX, LINK_EVENTS_MAX, LINK_OWN_BYTES,
-    LINKS_BYTES_MAX, PEER_TIMEOUT_MS,
+    ACK_DELAY_MS, BACKOFF_MAX_MS, CREDIT_EVENTS, HEARTBEAT_INTERVAL_MS, LINK_BYTES_MAX, LINK_EVENTS_MAX,
+    LINK_OWN_BYTES, LINKS_BYTES_MAX, PEER_TIMEOUT_MS,
 };
 use stentor_cluster::link::{DisconnectReason, Link, LinkBudget, LinkEvent, LinkFullError};
 use stentor_cluster::wire::{
@@ -19,6 +19,17 @@ fn idle_link_stays_up() {
     for end in &pair.ends {
         assert!(end.link.is_up());
         assert!(!end.events.iter().any(|event| matches!(event, LinkEvent::Down(_))), "{:?}", end.events);
+    }
+}
+
+#[test]
+fn lone_event_is_acknowledged_within_the_delay() {
+    for start in (1_000..3_500).step_by(130) {
+        let mut pair = LinkPair::new();
+        pair.run(start);
+        pair.send(0, FrameClass::Event, 100).unwrap();
+        pair.run(ACK_DELAY_MS + 100);
+        assert_eq!(pair.ends[0].link.waiting(), (0, 0), "sent after {start} ms");
     }
 }
 

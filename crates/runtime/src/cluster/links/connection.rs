@@ -18,7 +18,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use stentor_cluster::limits::{ACK_DELAY_MS, CONNECT_TIMEOUT_MS, PEER_TIMEOUT_MS};
+use stentor_cluster::limits::{CONNECT_TIMEOUT_MS, PEER_TIMEOUT_MS};
 use stentor_cluster::link::LinkEvent;
 use stentor_engine::MemberId;
 use tokio::net::TcpStream;
@@ -30,6 +30,8 @@ const WRITE_BYTES: usize = 256 * 1024;
 /// Bytes that are read before other tasks of the arbiter get their turn. So a flood from one member does not block
 /// it.
 const READ_BUDGET_BYTES: usize = 16 * 1024;
+/// The time between two checks of a link whose status is due, while its connection accepts no bytes.
+const BLOCKED_CHECK_MS: u64 = 20;
 
 struct LinkDriver {
     links_state: Arc<ClusterLinks>,
@@ -197,7 +199,7 @@ impl LinkDriver {
             let is_full = stream.output.len() >= WRITE_BYTES;
             if !stream.poll_write(context)? {
                 // While the connection accepts no bytes, only the peer's silence is checked.
-                return Ok(Some(deadline.max(now_ms() + ACK_DELAY_MS)));
+                return Ok(Some(deadline.max(now_ms() + BLOCKED_CHECK_MS)));
             }
             if !was_blocked && !is_full {
                 return Ok(Some(deadline));
