@@ -34,6 +34,10 @@ impl InjectedBugs {
     pub const IGNORE_THE_LEVEL: Self = Self(2048);
     /// The recipient of an offer is committed although its sender is refused.
     pub const COMMIT_THE_RECIPIENT_ALONE: Self = Self(4096);
+    /// An account cancels the timers that settle its entries, although some still wait.
+    pub const CANCEL_SETTLING: Self = Self(1 << 13);
+    /// A renewal takes the place of a reading of the leases, but its counters are ignored.
+    pub const IGNORE_RENEWED_COUNTERS: Self = Self(1 << 14);
     /// A node's relay keeps its subscriptions only in memory.
     pub const FORGET_RELAYED_SUBSCRIBERS: Self = Self(1 << 16);
     /// An account remembers only in memory which messages of its host it has accepted, such as those of scripts.

@@ -9,7 +9,8 @@ pub enum RegistryRequest {
     /// Adds a member, with a lane, and a lease whose counter is 1. The response is [`RegistryResponse::Joined`] or
     /// [`RegistryResponse::NameInUse`].
     Join(MemberInfo),
-    /// Increments a lease's counter. The response is [`RegistryResponse::Renewed`] or [`RegistryResponse::Fenced`].
+    /// Increments a lease's counter, and reads all of them. The response is [`RegistryResponse::Leases`], or
+    /// [`RegistryResponse::Fenced`].
     Renew(MemberId),
     /// The counters of all leases: [`RegistryResponse::Leases`].
     Leases,
@@ -37,11 +38,6 @@ pub enum RegistryResponse {
         member: MemberId,
         /// The counter of its lease.
         counter: u64,
-    },
-    /// The lease was renewed.
-    Renewed {
-        /// The table's version.
-        version: u64,
     },
     /// There is no such lease, since the member was removed.
     Fenced,

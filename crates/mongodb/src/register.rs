@@ -38,13 +38,9 @@ pub(crate) fn handle_request(
             let renewal = ObjectId::new();
             mongo_retry.run(|| renew(connection, *member, renewal))
         }
-        RegistryRequest::Leases => mongo_retry.run(|| {
-            let leases = leases(connection, ReadIsolation::Committed)?;
-            Ok(RegistryResponse::Leases {
-                version: version(&leases)?,
-                counters: Vec::from_iter(counters(&leases)?),
-            })
-        }),
+        RegistryRequest::Leases => {
+            mongo_retry.run(|| leases_response(&leases(connection, ReadIsolation::Committed)?))
+        }
         RegistryRequest::Table => {
             Ok(RegistryResponse::Table(mongo_retry.run(|| read_fenced(connection))?.table))
         }
@@ -146,17 +142,16 @@ fn renew(
         "findAndModify": REGISTER,
         "query": { "_id": KEY, &counter: { "$exists": true }, &last: { "$ne": renewal } },
         "update": { "$inc": { &counter: 1_i64 }, "$set": { &last: renewal } },
-        "fields": { "version": 1 },
+        "fields": { "version": 1, "leases": 1 },
+        "new": true,
     };
     if let Ok(renewed) = connection.write(command, LEASE_REQUEST_TIMEOUT).wait()?.get_document("value") {
-        return Ok(RegistryResponse::Renewed { version: version(renewed)? });
+        return leases_response(renewed);
     }
     let leases = leases(connection, ReadIsolation::Confirmed)?;
     match leases.get_document("leases")?.get_document(member.0.to_string()) {
         Err(_) => Ok(RegistryResponse::Fenced),
-        Ok(lease) if lease.get_object_id("renewal").ok() == Some(renewal) => {
-            Ok(RegistryResponse::Renewed { version: version(&leases)? })
-        }
+        Ok(lease) if lease.get_object_id("renewal").ok() == Some(renewal) => leases_response(&leases),
         Ok(_) => Err(MongoCallError::Transient("the response came from a former primary".to_owned())),
     }
 }
@@ -164,6 +159,10 @@ fn renew(
 fn leases(connection: &MongoConnection, read_isolation: ReadIsolation) -> Result<Document, MongoCallError> {
     fields(connection, doc! { "version": 1, "leases": 1 }, read_isolation, LEASE_REQUEST_TIMEOUT)?
         .ok_or_else(missing_document_error)
+}
+
+fn leases_response(leases: &Document) -> Result<RegistryResponse, MongoCallError> {
+    Ok(RegistryResponse::Leases { version: version(leases)?, counters: Vec::from_iter(counters(leases)?) })
 }
 
 fn version(document: &Document) -> Result<u64, MongoCallError> {

@@ -29,6 +29,10 @@ impl LeaseMonitor {
     /// Records the counters of all members, from a request that was sent at `requested_at` and completed at `now`.
     /// Returns false if the observation had to restart, because the store was unavailable or this process paused.
     pub(super) fn record(&mut self, requested_at: u64, now: u64, counters: &[(MemberId, u64)]) -> bool {
+        // A renewal has waited for its commit, and a later reading has overtaken it.
+        if requested_at < self.requested_at {
+            return true;
+        }
         let is_continuous = self.replied_at == 0 || now.saturating_sub(self.replied_at) <= OBSERVATION_GAP_MS;
         if !is_continuous {
             self.restart();
@@ -127,5 +131,7 @@ mod tests {
             !is_silent([(0, 10, Some(7)), (500, 10_000, Some(7)), (10_000, 10_010, Some(7))]),
             "the store did"
         );
+        let overtaken = each(4_000, |_| Some(7)).into_iter().chain([(0, 4_020, Some(6))]);
+        assert!(is_silent(overtaken), "an old reading came late");
     }
 }

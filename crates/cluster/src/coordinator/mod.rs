@@ -110,10 +110,16 @@ impl SlotCoordinator {
 
     /// Handles the response to a request of this kind. Every request must get a response in finite time, which may be
     /// [`RegistryResponse::Failed`]. Until then no other request of its kind is sent.
-    pub fn on_reply(&mut self, now: u64, kind: RegisterRequestKind, reply: RegistryResponse) {
+    pub fn on_reply(&mut self, now: u64, kind: RegisterRequestKind, mut reply: RegistryResponse) {
         let Some(sent) = self.state.requests.on_reply(kind) else { return };
         if matches!(self.phase, MembershipPhase::Ended) {
             return;
+        }
+        if self.injected_bugs.is_enabled(InjectedBugs::IGNORE_RENEWED_COUNTERS)
+            && let (RegisterRequestKind::Renew, RegistryResponse::Leases { counters, .. }) =
+                (kind, &mut reply)
+        {
+            counters.clear();
         }
         let update = MembershipUpdate::from_reply(kind, &reply);
         let change = self.state.on_reply(sent, now, kind, reply);
@@ -128,7 +134,9 @@ impl SlotCoordinator {
             }
             (MembershipPhase::Member(_), MembershipUpdate::Fenced) => self.end(member::ending(&self.state)),
             (MembershipPhase::Member(member), MembershipUpdate::Renewed) => {
-                member.on_renewed(sent, &mut self.state)
+                self.state.requests.on_renewed(sent);
+                member.on_renewed(sent, &mut self.state);
+                member.on_leases_read(&self.state);
             }
             (MembershipPhase::Member(member), MembershipUpdate::Leases) => member.on_leases_read(&self.state),
             (MembershipPhase::Member(member), MembershipUpdate::Other) => {
@@ -152,7 +160,7 @@ impl SlotCoordinator {
     /// Handles a hint from gossip, from the status of a link, or from a store response to another part of the program.
     pub fn on_hint(&mut self, now: u64, hint: GossipHint) {
         match hint {
-            GossipHint::Suspected(_) => self.state.requests.clear_delay(RegisterRequestKind::Leases),
+            GossipHint::Suspected(_) => self.state.requests.demand(RegisterRequestKind::Leases),
             GossipHint::Version(version) => self.state.on_version_seen(now, version),
         }
         self.tick(now);
@@ -258,7 +266,7 @@ impl MembershipUpdate {
             (RegisterRequestKind::Join, RegistryResponse::Joined { member, version }) => {
                 Self::Joined(*member, *version)
             }
-            (RegisterRequestKind::Renew, RegistryResponse::Renewed { .. }) => Self::Renewed,
+            (RegisterRequestKind::Renew, RegistryResponse::Leases { .. }) => Self::Renewed,
             (RegisterRequestKind::Renew, RegistryResponse::Fenced) => Self::Fenced,
             (RegisterRequestKind::Leases, _) => Self::Leases,
             _ => Self::Other,

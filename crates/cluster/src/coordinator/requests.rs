@@ -10,6 +10,8 @@ struct RequestState {
     sent_at: Option<u64>,
     /// The earliest time for the next request.
     due: u64,
+    /// True if the next request was demanded, or replaces a failed one.
+    is_needed: bool,
 }
 
 /// The state of each kind of request, in the order of [`RegisterRequestKind`].
@@ -44,6 +46,7 @@ impl RegisterRequests {
         }
         let state = self.state_mut(kind);
         state.sent_at = Some(now);
+        state.is_needed = false;
         state.due = match kind {
             RegisterRequestKind::Renew | RegisterRequestKind::Leases => now + RENEW_INTERVAL_MS,
             RegisterRequestKind::Join | RegisterRequestKind::Table | RegisterRequestKind::Change => now,
@@ -59,6 +62,7 @@ impl RegisterRequests {
     /// Delays the next request of this kind after a failure.
     pub(super) fn on_failure(&mut self, now: u64, kind: RegisterRequestKind) {
         self.delay_until(kind, now + RETRY_DELAY_MS);
+        self.state_mut(kind).is_needed = true;
     }
 
     /// Delays the next request of this kind until then.
@@ -67,9 +71,19 @@ impl RegisterRequests {
         state.due = state.due.max(until);
     }
 
-    /// Allows the next request of this kind to be sent at once.
-    pub(super) fn clear_delay(&mut self, kind: RegisterRequestKind) {
-        self.state_mut(kind).due = 0;
+    /// Lets the next request of this kind be sent at once.
+    pub(super) fn demand(&mut self, kind: RegisterRequestKind) {
+        let state = self.state_mut(kind);
+        state.due = 0;
+        state.is_needed = true;
+    }
+
+    /// A renewal that was sent at this time has read the leases too. They get a request of their own only if the next
+    /// renewal is late: a store may answer readings while its commits hang.
+    pub(super) fn on_renewed(&mut self, sent_at: u64) {
+        if !self.state(RegisterRequestKind::Leases).is_needed {
+            self.delay_until(RegisterRequestKind::Leases, sent_at + 2 * RENEW_INTERVAL_MS);
+        }
     }
 
     pub(super) fn is_in_flight(&self, kind: RegisterRequestKind) -> bool {

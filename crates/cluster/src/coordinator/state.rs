@@ -142,7 +142,10 @@ impl CoordinatorState {
     ) -> Option<(RoutingTableChange, u64)> {
         let change = if kind == RegisterRequestKind::Change { self.change.take() } else { None };
         match (kind, reply) {
-            (RegisterRequestKind::Leases, RegistryResponse::Leases { version, counters }) => {
+            (
+                RegisterRequestKind::Renew | RegisterRequestKind::Leases,
+                RegistryResponse::Leases { version, counters },
+            ) => {
                 if !self.lease_monitor.record(sent, now, &counters) {
                     // The store may have been replaced by an older copy, which can have another table with the same
                     // version.
@@ -171,9 +174,6 @@ impl CoordinatorState {
                     }
                 }
                 self.back_off(now);
-            }
-            (RegisterRequestKind::Renew, RegistryResponse::Renewed { version }) => {
-                self.read_version(sent, now, version)
             }
             (RegisterRequestKind::Renew, RegistryResponse::Fenced)
             | (RegisterRequestKind::Join, RegistryResponse::Joined { .. }) => {}

@@ -132,7 +132,7 @@ impl ClusterCore {
     pub(super) fn handle_input(&mut self, now: u64, input: ClusterInput) {
         match input {
             ClusterInput::Reply(request, reply) => {
-                self.versions.on_reply(&reply);
+                self.versions.on_reply(request, &reply);
                 self.coordinator.on_reply(now, request, reply);
             }
             ClusterInput::Version(caller) => {

@@ -1,5 +1,6 @@
 //! Callers that wait for the version of the store's table. Only a request that is sent after a call can serve it.
 
+use stentor_cluster::RegisterRequestKind;
 use stentor_engine::{RegistryRequest, RegistryResponse};
 use tokio::sync::oneshot;
 
@@ -27,9 +28,9 @@ impl VersionWaiters {
         }
     }
 
-    /// Handles a response from the store.
-    pub(super) fn on_reply(&mut self, reply: &RegistryResponse) {
-        if let RegistryResponse::Leases { version, .. } = reply {
+    /// Handles the store's response to a request of this kind.
+    pub(super) fn on_reply(&mut self, kind: RegisterRequestKind, reply: &RegistryResponse) {
+        if let (RegisterRequestKind::Leases, RegistryResponse::Leases { version, .. }) = (kind, reply) {
             for caller in self.in_flight.drain(..) {
                 // The caller may have stopped waiting.
                 let _ = caller.send(*version);
@@ -49,12 +50,13 @@ mod tests {
         let (caller, mut receiver) = oneshot::channel();
         waiters.on_request(&RegistryRequest::Leases);
         waiters.wait(caller);
-        waiters.on_reply(&leases(1));
+        waiters.on_reply(RegisterRequestKind::Leases, &leases(1));
         waiters.on_request(&RegistryRequest::Leases);
-        waiters.on_reply(&RegistryResponse::Failed(String::new()));
+        waiters.on_reply(RegisterRequestKind::Leases, &RegistryResponse::Failed(String::new()));
+        waiters.on_reply(RegisterRequestKind::Renew, &leases(1));
         assert!(receiver.try_recv().is_err());
         waiters.on_request(&RegistryRequest::Leases);
-        waiters.on_reply(&leases(2));
+        waiters.on_reply(RegisterRequestKind::Leases, &leases(2));
         assert_eq!(receiver.try_recv(), Ok(2));
     }
 }

@@ -92,7 +92,12 @@ impl MemoryClusterState {
     fn renew(&mut self, member: MemberId) -> RegistryResponse {
         let Some(counter) = self.leases.get_mut(&member) else { return RegistryResponse::Fenced };
         *counter += 1;
-        RegistryResponse::Renewed { version: self.table.version() }
+        self.leases()
+    }
+
+    fn leases(&self) -> RegistryResponse {
+        let counters = self.leases.iter().map(|(&member, &counter)| (member, counter)).collect();
+        RegistryResponse::Leases { version: self.table.version(), counters }
     }
 
     fn change(&mut self, change: &RoutingTableChange) -> RegistryResponse {
@@ -134,10 +139,7 @@ impl ClusterRegister for MemoryStore {
         match request {
             RegistryRequest::Join(info) => members.join(info),
             RegistryRequest::Renew(member) => members.renew(*member),
-            RegistryRequest::Leases => RegistryResponse::Leases {
-                version: members.table.version(),
-                counters: members.leases.iter().map(|(&member, &counter)| (member, counter)).collect(),
-            },
+            RegistryRequest::Leases => members.leases(),
             RegistryRequest::Table => RegistryResponse::Table((*members.table).clone()),
             RegistryRequest::Difference(since) => {
                 let moved = members.moved.iter().filter(|(_, version)| *version > since);

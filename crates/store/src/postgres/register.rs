@@ -19,8 +19,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// The member id for the lane of a server without a cluster.
 pub(super) const STANDALONE_MEMBER_ID: i64 = 0;
 
-const RENEW: &str = "WITH renewed AS (UPDATE members SET lease = lease + 1 WHERE id = $1 RETURNING id) \
-                     SELECT version, (SELECT count(*) FROM renewed) FROM cluster";
+/// Has the rows of [`LEASES`]. The member's own counter is null if the update has found no lease.
+const RENEW: &str = "WITH renewed AS (UPDATE members SET lease = lease + 1 WHERE id = $1 RETURNING lease) \
+                     SELECT c.version, m.id, CASE m.id WHEN $1 THEN (SELECT lease FROM renewed) ELSE m.lease END \
+                     FROM cluster c LEFT JOIN members m ON true ORDER BY m.id";
 const LEASES: &str =
     "SELECT c.version, m.id, m.lease FROM cluster c LEFT JOIN members m ON true ORDER BY m.id";
 /// Reads the table with some of its slots. It is one statement, so that all parts are from the same state.
@@ -99,28 +101,30 @@ async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegistryResponse
 
 async fn renew(connection: &mut PostgresConnection, member: MemberId) -> Result<RegistryResponse, Error> {
     let statement = connection.prepared(RENEW).await?;
-    let row = connection.client.query_one(&statement, &[&number(member.0)]).await?;
-    let renewed: i64 = row.try_get(1)?;
-    Ok(if renewed == 0 {
-        RegistryResponse::Fenced
-    } else {
-        RegistryResponse::Renewed { version: unsigned(&row, 0)? }
-    })
+    let (version, counters) = counters(&connection.client.query(&statement, &[&number(member.0)]).await?)?;
+    let is_renewed = counters.iter().any(|(id, _)| *id == member);
+    Ok(if is_renewed { RegistryResponse::Leases { version, counters } } else { RegistryResponse::Fenced })
 }
 
 async fn leases(connection: &mut PostgresConnection) -> Result<RegistryResponse, Error> {
     let statement = connection.prepared(LEASES).await?;
+    let (version, counters) = counters(&connection.client.query(&statement, &[]).await?)?;
+    Ok(RegistryResponse::Leases { version, counters })
+}
+
+/// The table's version and the counters, from the rows of [`LEASES`].
+fn counters(rows: &[Row]) -> Result<(u64, Vec<(MemberId, u64)>), Error> {
     let mut version = 0;
     let mut counters = Vec::new();
-    for row in connection.client.query(&statement, &[]).await? {
-        version = unsigned(&row, 0)?;
+    for row in rows {
+        version = unsigned(row, 0)?;
         if let (Some(member), Some(lease)) =
             (row.try_get::<_, Option<i64>>(1)?, row.try_get::<_, Option<i64>>(2)?)
         {
             counters.push((MemberId(member.unsigned_abs()), lease.unsigned_abs()));
         }
     }
-    Ok(RegistryResponse::Leases { version, counters })
+    Ok((version, counters))
 }
 
 async fn table(connection: &mut PostgresConnection) -> Result<RegistryResponse, Error> {

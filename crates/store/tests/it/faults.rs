@@ -98,7 +98,7 @@ fn database_restart_loses_and_duplicates_nothing() {
             server.restart();
             // The restart does not remove any member, and requests succeed.
             let renewed = bench.request(RegistryRequest::Renew(member));
-            assert!(matches!(renewed, RegistryResponse::Renewed { .. }), "{renewed:?}");
+            assert!(matches!(renewed, RegistryResponse::Leases { .. }), "{renewed:?}");
         }
     });
     // A request that nobody was waiting for gets a definite result too, although it may not be sent twice.

@@ -155,7 +155,10 @@ fn members_keep_their_slots_leases_and_lanes() {
         RegistryRequest::Leases,
         RegistryResponse::Leases { version: 4, counters: vec![(one, 2), (two, 1)] },
     );
-    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 4 });
+    fixture.check(
+        RegistryRequest::Renew(one),
+        RegistryResponse::Leases { version: 4, counters: vec![(one, 3), (two, 1)] },
+    );
 
     // Its last batch gets the same result again, and the next one is accepted.
     let juliet = user("juliet@example.org");

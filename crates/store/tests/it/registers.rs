@@ -118,7 +118,10 @@ fn joining(fixture: &mut SharedStoreFixture) {
 
 fn names(fixture: &mut SharedStoreFixture) {
     let one = fixture.join("one");
-    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 1 });
+    fixture.check(
+        RegistryRequest::Renew(one),
+        RegistryResponse::Leases { version: 1, counters: vec![(one, 2)] },
+    );
     let taken = RegistryResponse::NameInUse { member: one, counter: 2 };
     fixture.check(RegistryRequest::Join(info("one")), taken);
     assert_eq!(fixture.table().version(), 1);
@@ -130,14 +133,18 @@ fn names(fixture: &mut SharedStoreFixture) {
 fn renewing(fixture: &mut SharedStoreFixture) {
     let one = fixture.join("one");
     let two = fixture.join("two");
-    for _ in 0..3 {
-        fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 2 });
+    for counter in 2..=4 {
+        let counters = vec![(one, counter), (two, 1)];
+        fixture.check(RegistryRequest::Renew(one), RegistryResponse::Leases { version: 2, counters });
     }
     let counters = vec![(one, 4), (two, 1)];
     fixture.check(RegistryRequest::Leases, RegistryResponse::Leases { version: 2, counters });
     fixture.change(RoutingTableChange { removed: vec![one], ..RoutingTableChange::default() });
     fixture.check(RegistryRequest::Renew(one), RegistryResponse::Fenced);
-    fixture.check(RegistryRequest::Renew(two), RegistryResponse::Renewed { version: 3 });
+    fixture.check(
+        RegistryRequest::Renew(two),
+        RegistryResponse::Leases { version: 3, counters: vec![(two, 2)] },
+    );
     fixture.check(RegistryRequest::Leases, RegistryResponse::Leases { version: 3, counters: vec![(two, 2)] });
 }
 
@@ -155,7 +162,10 @@ fn renewed_meanwhile(fixture: &mut SharedStoreFixture) {
     let one = fixture.join("one");
     let two = fixture.join("two");
     fixture.assign_slots(one, [slot(1), slot(2)]);
-    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 3 });
+    fixture.check(
+        RegistryRequest::Renew(one),
+        RegistryResponse::Leases { version: 3, counters: vec![(one, 2), (two, 1)] },
+    );
     let fence = |member, counter| RoutingTableChange {
         base_version: 3,
         removed: vec![one],
@@ -167,7 +177,10 @@ fn renewed_meanwhile(fixture: &mut SharedStoreFixture) {
         let change = RegistryRequest::Change(fence(member, counter));
         fixture.check(change, RegistryResponse::Stale { version: 3 });
     }
-    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 3 });
+    fixture.check(
+        RegistryRequest::Renew(one),
+        RegistryResponse::Leases { version: 3, counters: vec![(one, 3), (two, 1)] },
+    );
     fixture.check(RegistryRequest::Change(fence(one, 3)), RegistryResponse::Changed { version: 4 });
     fixture.check(RegistryRequest::Renew(one), RegistryResponse::Fenced);
     let table = fixture.table();
@@ -207,7 +220,10 @@ fn draining(fixture: &mut SharedStoreFixture) {
         .change(RoutingTableChange { draining: Some(MemberId(two.0 + 1)), ..RoutingTableChange::default() });
     let table = fixture.table();
     assert!(table.member(one).unwrap().is_draining && !table.member(two).unwrap().is_draining);
-    fixture.check(RegistryRequest::Renew(one), RegistryResponse::Renewed { version: 4 });
+    fixture.check(
+        RegistryRequest::Renew(one),
+        RegistryResponse::Leases { version: 4, counters: vec![(one, 2), (two, 1)] },
+    );
 }
 
 fn moving_all(fixture: &mut SharedStoreFixture) {

@@ -115,7 +115,7 @@ fn complete_standby_continues_the_lane() {
     pair.take_over();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 4)]), []);
     assert_eq!(lane.tail(&romeo()), 4);
-    assert!(matches!(postgres.request(&RegistryRequest::Renew(member)), RegistryResponse::Renewed { .. }));
+    assert!(matches!(postgres.request(&RegistryRequest::Renew(member)), RegistryResponse::Leases { .. }));
 }
 
 /// Joins a member, and gives it all slots.

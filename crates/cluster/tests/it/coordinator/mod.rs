@@ -9,7 +9,7 @@ mod world;
 
 use process::info;
 use stentor_cluster::MembershipEnd;
-use stentor_cluster::limits::UNREACHABLE_TIMEOUT_MS;
+use stentor_cluster::limits::{FENCE_TIMEOUT_MS, RENEW_INTERVAL_MS, UNREACHABLE_TIMEOUT_MS};
 use stentor_engine::{RegistryRequest, RoutingTableChange, Slot};
 use world::{CoordinatorHarness, StoreHealth};
 
@@ -176,6 +176,21 @@ fn simultaneous_deaths_need_few_table_changes() {
 }
 
 #[test]
+fn renewals_alone_find_a_dead_member_in_time() {
+    for seed in 0..20 {
+        let mut harness = settled(seed, &["a", "b", "c"]);
+        harness.register.costs.lease_readings = 0;
+        harness.run(10_000 + 25 * seed);
+        assert_eq!(harness.register.costs.lease_readings, 0, "seed {seed}");
+        harness.kill(2);
+        let killed_at = harness.now;
+        harness.until("the member is removed", |harness| harness.register.table.members().len() == 2);
+        let limit = FENCE_TIMEOUT_MS + 2 * RENEW_INTERVAL_MS;
+        assert!(harness.now - killed_at <= limit, "seed {seed}: {} ms", harness.now - killed_at);
+    }
+}
+
+#[test]
 fn restarted_member_gets_its_slots_back() {
     let mut harness = settled(6, &NAMES[..3]);
     let id = harness.processes[1].id.unwrap();
@@ -213,7 +228,13 @@ fn drained_member_leaves_without_slots() {
 /// An example is a member whose certificate the others do not trust.
 #[test]
 fn unreachable_member_does_not_block_takeover() {
-    let mut harness = settled(11, &NAMES[..4]);
+    (11..21).for_each(take_over_beside_unreachable_member);
+}
+
+fn take_over_beside_unreachable_member(seed: u64) {
+    let mut harness = settled(seed, &NAMES[..4]);
+    // A lost message would cost a timeout of its own.
+    harness.is_reliable = true;
     let at = harness.start("f");
     harness.processes[at].is_isolated = true;
     harness.until("it is a member", |harness| harness.processes[at].id.is_some());

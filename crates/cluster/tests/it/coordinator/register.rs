@@ -23,6 +23,8 @@ pub(crate) struct RegisterCosts {
     /// Readings of the table, and the rows of slots in them.
     pub(crate) readings: usize,
     pub(crate) slots_read: usize,
+    /// Readings of the leases that were no part of a renewal.
+    pub(crate) lease_readings: usize,
 }
 
 impl MemoryRegister {
@@ -34,6 +36,11 @@ impl MemoryRegister {
             costs: RegisterCosts::default(),
             next: 1,
         }
+    }
+
+    fn leases(&self) -> RegistryResponse {
+        let counters = self.counters.iter().map(|(member, counter)| (*member, *counter)).collect();
+        RegistryResponse::Leases { version: self.table.version(), counters }
     }
 
     pub(crate) fn handle(&mut self, request: &RegistryRequest) -> RegistryResponse {
@@ -53,13 +60,13 @@ impl MemoryRegister {
             RegistryRequest::Renew(member) => match self.counters.get_mut(member) {
                 Some(counter) => {
                     *counter += 1;
-                    RegistryResponse::Renewed { version }
+                    self.leases()
                 }
                 None => RegistryResponse::Fenced,
             },
             RegistryRequest::Leases => {
-                let counters = self.counters.iter().map(|(member, counter)| (*member, *counter)).collect();
-                RegistryResponse::Leases { version, counters }
+                self.costs.lease_readings += 1;
+                self.leases()
             }
             RegistryRequest::Table => {
                 self.costs.readings += 1;
