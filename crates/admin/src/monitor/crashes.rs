@@ -90,14 +90,16 @@ impl AdminContext {
             let members: Vec<_> = tables.borrow_and_update().members().keys().copied().collect();
             if members != recorded_members {
                 match self.update_member_records(cluster).await {
-                    Ok(()) => recorded_members = members,
+                    Ok(()) => recorded_members.clone_from(&members),
                     // A store that fails has log lines and an alert of its own.
                     Err(error) => tracing::debug!(%error, "could not record the cluster's members; retrying"),
                 }
                 logged = self.log_crashes(&logged).await;
                 self.monitor.invalidate_alerts();
             }
-            if let Ok(Err(_)) = timeout(MEMBER_RECORDS_POLL_INTERVAL, tables.changed()).await {
+            if members != recorded_members {
+                sleep(MEMBER_RECORDS_POLL_INTERVAL).await;
+            } else if tables.changed().await.is_err() {
                 return;
             }
         }

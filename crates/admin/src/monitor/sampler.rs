@@ -68,6 +68,8 @@ impl HealthMonitor {
         let administration = &context.administration;
         monitor.start_signal.notified().await;
         let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
+        // Counting takes time for each member and slot, so it is repeated only for a new version of the table.
+        let mut counted = (0, BTreeMap::new());
         for step in 0_usize.. {
             if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK) {
                 let found = context.run_health_checks(HealthScope::Process).await;
@@ -80,14 +82,18 @@ impl HealthMonitor {
             let (_, _, sessions) = administration.count().await;
             let now = CounterSnapshot::capture(administration);
             let sample = past.back().map(|before| now.sample(before, sessions as u64)).unwrap_or_default();
-            let slots = context.cluster.as_ref().map(|cluster| slots_by_name(&cluster.table()));
+            if let Some(table) = context.cluster.as_ref().map(|cluster| cluster.table())
+                && table.version() != counted.0
+            {
+                counted = (table.version(), slots_by_name(&table));
+            }
             let mut state = monitor.state.lock();
             if let Some(first) = past.front() {
                 state.load_alerts = alerts::load_alerts(first, &now);
             }
             push(&mut past, now, LOAD_ALERT_SAMPLES);
             push(&mut state.samples, sample, SAMPLES_MAX);
-            push(&mut state.slots, slots.unwrap_or_default(), SAMPLES_MAX);
+            push(&mut state.slots, counted.1.clone(), SAMPLES_MAX);
         }
     }
 }

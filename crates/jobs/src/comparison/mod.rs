@@ -1,7 +1,8 @@
 //! Compares this member with the others: the settings that they should share, and their clocks.
 //!
-//! Each member asks every other one at an interval, and keeps the last response, so that a health check waits for no
-//! link. A member of 0.3.0 does not respond to the request, and is left out.
+//! A member keeps the last response of each other one, so that a health check waits for no link. While all agree, it asks
+//! one of them at each interval, so the cost does not grow with the cluster. A member that reloads its settings, or finds
+//! a difference, makes all others ask it. A member of 0.3.0 does not respond to the request, and is left out.
 
 mod alerts;
 
@@ -40,8 +41,39 @@ pub struct MemberComparison {
 struct ComparisonState {
     own: ComparedMember,
     others: BTreeMap<u64, ComparedMember>,
-    /// True if the other members were not told of this member's last configuration yet.
+    /// True if the other members were not told of this member's last configuration, or of a new difference, yet.
     has_changed: bool,
+    /// True if another member has reported a change since the last round.
+    is_outdated: bool,
+}
+
+/// The requests of one round.
+struct ComparisonRound {
+    members: Vec<MemberStatus>,
+    /// True if these are all members that have a link.
+    is_complete: bool,
+    /// See [`ComparisonRequest::has_changed`].
+    has_changed: bool,
+}
+
+impl ComparisonState {
+    /// Forgets the members that have left, and chooses whom to ask.
+    fn begin_round(
+        &mut self,
+        mut members: Vec<MemberStatus>,
+        turn: usize,
+        do_all_agree: bool,
+    ) -> ComparisonRound {
+        self.others.retain(|id, _| members.iter().any(|other| other.member == *id));
+        members.retain(|other| other.is_linked);
+        let has_changed = std::mem::take(&mut self.has_changed);
+        let is_complete = std::mem::take(&mut self.is_outdated) || has_changed || !do_all_agree;
+        if !is_complete {
+            let next = members.get(turn % members.len().max(1)).map(|other| other.member);
+            members.retain(|other| Some(other.member) == next || !self.others.contains_key(&other.member));
+        }
+        ComparisonRound { members, is_complete, has_changed }
+    }
 }
 
 #[derive(Clone, Default)]
@@ -59,7 +91,7 @@ struct ComparedMember {
 pub struct ComparisonRequest {
     /// The digest of the settings that the sender expects.
     expected: u64,
-    /// True if the sender's own settings have changed, so that the recipient should ask for them now.
+    /// True if the sender's settings or clock may have changed, so that the recipient should ask for them now.
     has_changed: bool,
 }
 
@@ -86,19 +118,18 @@ impl MemberComparison {
     /// Compares the members, and logs each new difference, until the future is dropped.
     pub async fn run(self: Arc<Self>, runtime_handle: RuntimeHandle, cluster: ClusterHandle) {
         let mut logged = Vec::new();
-        while let Some(status) = cluster.status().await {
+        for turn in 0_usize.. {
+            let Some(status) = cluster.status().await else { return };
             let mut others = status.members;
             others.retain(|other| Some(other.member) != status.member);
-            let has_changed = {
-                let mut state = self.state.lock();
-                state.others.retain(|id, _| others.iter().any(|other| other.member == *id));
-                std::mem::take(&mut state.has_changed)
-            };
-            others.retain(|other| other.is_linked);
-            let requests: Vec<_> =
-                others.iter().map(|other| self.ask(&runtime_handle, other, has_changed)).collect();
-            join_all(requests).await;
+            let round = self.state.lock().begin_round(others, turn, logged.is_empty());
+            join_all(round.members.iter().map(|other| self.ask(&runtime_handle, other, round.has_changed)))
+                .await;
             let alerts = self.alerts();
+            if !round.is_complete && !alerts.is_empty() {
+                self.state.lock().has_changed = true;
+                continue;
+            }
             for alert in alerts.iter().filter(|alert| !logged.contains(*alert)) {
                 tracing::warn!(
                     reason = alert.text,
@@ -139,6 +170,7 @@ impl MemberComparison {
     /// Handles the request of another member.
     pub(crate) fn respond(&self, request: &ComparisonRequest) -> ComparisonResponse {
         if request.has_changed {
+            self.state.lock().is_outdated = true;
             self.wakeup.notify_one();
         }
         let own = self.state.lock().own.clone();
