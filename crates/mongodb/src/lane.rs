@@ -340,7 +340,12 @@ impl StoreBackend for MongoLane {
     /// Each shard gets a transaction, and that costs as much as fifty rows.
     fn batch_limits(&self) -> BatchLimits {
         let sets_max = BATCH_SETS_MAX * self.target.placement().shards().clamp(1, BATCH_SHARDS_MAX);
-        BatchLimits { sets_target: sets_max / 2, sets_max, interval_max: BATCH_INTERVAL_MAX }
+        BatchLimits {
+            sets_target: sets_max / 2,
+            sets_max,
+            interval_max: BATCH_INTERVAL_MAX,
+            ..BatchLimits::default()
+        }
     }
 
     fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {

@@ -117,7 +117,7 @@ pub trait StoreBackend: Send {
     }
 }
 
-/// The sizes of an engine's batches.
+/// The sizes of an engine's batches, and how long small ones wait.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchLimits {
     /// Sets with which a batch is large enough. The cost of the commit itself is then a small part.
@@ -126,11 +126,30 @@ pub struct BatchLimits {
     pub sets_max: usize,
     /// The longest interval between batches while commits queue up.
     pub interval_max: Duration,
+    /// The sets that arrive during one commit, from which batches begin at intervals.
+    pub busy_sets: f64,
+    /// That interval, as a multiple of the commit time.
+    pub interval_commits: u32,
+}
+
+impl BatchLimits {
+    /// The limits of a member whose commits share one database server with those of the others. It sees only its own
+    /// part of the load, so it begins to wait sooner and waits longer.
+    pub fn for_member() -> Self {
+        Self { busy_sets: 0.125, interval_commits: 5, ..Self::default() }
+    }
 }
 
 impl Default for BatchLimits {
     fn default() -> Self {
-        Self { sets_target: 32, sets_max: BATCH_SETS_MAX, interval_max: Duration::from_millis(15) }
+        Self {
+            sets_target: 32,
+            sets_max: BATCH_SETS_MAX,
+            interval_max: Duration::from_millis(15),
+            // The two sets of a message share a commit. With more, commits queue up.
+            busy_sets: 2.0,
+            interval_commits: 2,
+        }
     }
 }
 

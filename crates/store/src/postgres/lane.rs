@@ -13,7 +13,8 @@ use super::session::{
 use super::statement::StatementShape;
 use super::sweeper::PostgresSweeper;
 use crate::backend::{
-    LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader, reject_orphans,
+    BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreReader,
+    reject_orphans,
 };
 use crate::register::LaneId;
 use crate::row::OwnedRow;
@@ -279,6 +280,10 @@ impl StoreBackend for PostgresLane {
 
     fn gather_time(&self) -> Option<Duration> {
         self.target.gather_time
+    }
+
+    fn batch_limits(&self) -> BatchLimits {
+        if self.standalone.is_some() { BatchLimits::default() } else { BatchLimits::for_member() }
     }
 
     fn sweeper(&self) -> Option<Box<dyn LogSweeper>> {

@@ -13,10 +13,6 @@ const WINDOW_INTERVALS: u32 = 16;
 /// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
 /// saves about a fifth of the commits.
 const STEADY_SETS: usize = 12;
-/// Without a fixed interval: the sets that arrive during one commit, from which commits queue up. A message has two.
-const BUSY_SETS: u32 = 2;
-/// The interval for a busy database, as a multiple of the commit time.
-const BUSY_INTERVAL: u32 = 2;
 /// The number of consecutive waits whose second half brought no set, after which waiting is suspended. Most waits are
 /// like that when the traffic is barely steady.
 const EMPTY_WAITS_MAX: u32 = 16;
@@ -59,8 +55,9 @@ impl GroupCommitPolicy {
 
     /// The interval between batches, if the traffic calls for one.
     fn interval(&self, commit: Duration) -> Option<Duration> {
-        let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length() * BUSY_SETS;
-        let by_load = is_busy.then(|| (commit * BUSY_INTERVAL).min(self.batching.interval_max));
+        let BatchLimits { busy_sets, interval_commits, interval_max, .. } = self.batching;
+        let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length().mul_f64(busy_sets);
+        let by_load = is_busy.then(|| (commit * interval_commits).min(interval_max));
         if self.window.2 >= STEADY_SETS { self.fixed.or(by_load) } else { None }
     }
 
@@ -124,9 +121,17 @@ mod tests {
         interval: Option<Duration>,
         writes: impl Iterator<Item = (Duration, u32)>,
     ) -> (usize, usize, usize) {
+        run_with(BatchLimits::default(), interval, writes)
+    }
+
+    fn run_with(
+        limits: BatchLimits,
+        interval: Option<Duration>,
+        writes: impl Iterator<Item = (Duration, u32)>,
+    ) -> (usize, usize, usize) {
         let start = Instant::now();
         let mut upcoming: BinaryHeap<_> = writes.map(|(at, more)| Reverse((start + at, more))).collect();
-        let mut policy = GroupCommitPolicy::new(interval, BatchLimits::default(), start);
+        let mut policy = GroupCommitPolicy::new(interval, limits, start);
         let mut now = start;
         let mut last = start;
         let mut counts = (0, 0, 0);
@@ -181,6 +186,18 @@ mod tests {
         let own = (0..10_000).filter(is_own).map(|number| (Duration::from_millis(5) * number, 0));
         let (batches, sets, _) = run(INTERVAL, own);
         assert!(batches * 10 < sets * 8, "{batches} commits for {sets} sets");
+    }
+
+    #[test]
+    fn member_waits_at_a_third_of_a_busy_rate_and_not_for_lone_messages() {
+        let own = |rate: u32| {
+            let is_own = |number: &u32| blend(blend((*number).into())).is_multiple_of(3);
+            (0..rate * 50).filter(is_own).map(move |number| (Duration::from_secs(1) * number / rate, 0))
+        };
+        assert_eq!(run_with(BatchLimits::for_member(), None, own(60)).2, 0);
+        assert_eq!(run(None, own(2_400)).2, 0);
+        let (batches, sets, _) = run_with(BatchLimits::for_member(), None, own(2_400));
+        assert!(batches * 3 < sets, "{batches} commits for {sets} sets");
     }
 
     fn blend(number: u64) -> u64 {
