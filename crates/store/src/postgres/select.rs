@@ -6,6 +6,7 @@
 //! cost the database time.
 
 use super::names;
+use super::statement::unnest;
 use bytes::Bytes;
 use std::sync::OnceLock;
 use stentor_engine::{Collection, EntityKey, LogId, LogRow, QueryResult, StoreQuery, StoredRecord};
@@ -321,10 +322,10 @@ fn render(kinds: usize) -> String {
         let arrays: Vec<String> =
             columns().zip(&mut numbers).map(|((_, of), n)| format!("${n}::{of}[]")).collect();
         let names: Vec<&str> = columns().map(|(name, _)| name).collect();
-        let arrays = arrays.join(", ");
+        let reads = unnest(&arrays);
         let names = names.join(", ");
         format!(
-            "SELECT q.ix, r.* FROM unnest({arrays}) AS q({names}) \
+            "SELECT q.ix, r.* FROM {reads} AS q({names}) \
              CROSS JOIN LATERAL (SELECT {row} FROM {source}) AS r(key, long_key, number, value)"
         )
     };

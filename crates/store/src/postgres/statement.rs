@@ -175,7 +175,7 @@ impl StatementShape {
 
 /// A subquery whose columns are these arrays, which must have the same length. `FROM unnest(…)` returns the same rows,
 /// but first copies each array into a temporary table, which is a large part of the cost of a small batch.
-fn unnest(arrays: &[String]) -> String {
+pub(super) fn unnest(arrays: &[String]) -> String {
     let columns: Vec<String> = arrays.iter().map(|array| format!("unnest({array})")).collect();
     format!("(SELECT {})", columns.join(", "))
 }
