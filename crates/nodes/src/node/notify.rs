@@ -22,9 +22,9 @@ const OUTBOX_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Settled entries that may stay in the log until the next write, and for how many milliseconds.
 const SETTLED_MAX: usize = 256;
 const SETTLE_DELAY: u64 = 2_000;
-/// Forwards that all relays of a node have in flight together. So many fill the batches of the store, and keep the
-/// mailboxes short.
-const IN_FLIGHT_MAX: usize = 256;
+/// Forwards that all relays of a node have in flight together, and at least one each. It is the budget of this
+/// background work: a chat message waits behind so many in the mailboxes, and in the database.
+const IN_FLIGHT_MAX: usize = 64;
 /// People in one report to the service.
 const USERS_PER_REPORT_MAX: usize = 500;
 
@@ -122,7 +122,7 @@ impl ServiceNode {
         if self.subscribers.has_relays() {
             self.sync_relays(now, effects);
             let relays: Vec<u16> = self.subscribers.relays().collect();
-            let window = IN_FLIGHT_MAX.div_ceil(relays.len()) as u16;
+            let window = (IN_FLIGHT_MAX / relays.len()).max(1) as u16;
             let stanza = stanza.with(&RelayFanout { is_for_all, window }.to_element());
             for relay in relays {
                 self.post_to_relay(now, relay, stanza.clone(), effects);
