@@ -10,6 +10,7 @@ mod muting;
 mod operator;
 mod page;
 mod records;
+mod recount;
 mod refresh;
 mod refused_markers;
 mod room_details;

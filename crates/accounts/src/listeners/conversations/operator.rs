@@ -3,7 +3,8 @@
 use super::ConversationView;
 use super::mongooseim::{load_chat, notify_clients, read};
 use super::records::ChatRecord;
-use super::refresh::{ChangedChats, count_all, log_rows};
+use super::recount::{ChangedChats, count_all};
+use super::refresh::log_rows;
 use crate::user::{HandlerResult, query_then, respond_with};
 use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::archive::aliases;

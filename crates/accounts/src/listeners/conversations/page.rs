@@ -2,7 +2,7 @@
 
 use super::ConversationView;
 use super::records::ChatRecord;
-use super::refresh::{ChangedChats, count_all};
+use super::recount::{ChangedChats, count_all};
 use crate::user::{
     HandlerResponse, HandlerResult, IqRequest, and_then, query_then, respond_with, with_subscriptions,
 };

@@ -136,6 +136,17 @@ impl ConversationView<'_> {
         old: Option<&ChatRecord>,
         new: Option<&ChatRecord>,
     ) -> Result<(), StanzaCondition> {
+        self.replace_chat(old, new)?;
+        self.put_summary();
+        Ok(())
+    }
+
+    /// [`Self::put_chat`] for a caller that stores the summary itself, in the same event.
+    pub(super) fn replace_chat(
+        &mut self,
+        old: Option<&ChatRecord>,
+        new: Option<&ChatRecord>,
+    ) -> Result<(), StanzaCondition> {
         let summary = self.summary()?;
         let change = |total: &mut u64, part: fn(&ChatRecord) -> u64| {
             *total = (*total + new.map_or(0, part)).saturating_sub(old.map_or(0, part));
@@ -164,7 +175,6 @@ impl ConversationView<'_> {
                 self.skip_read_messages(new);
             }
         }
-        self.put_summary();
         Ok(())
     }
 

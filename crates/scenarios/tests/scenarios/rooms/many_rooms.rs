@@ -124,6 +124,22 @@ fn login_and_first_page_read_no_more_with_more_rooms() {
     assert!(many < 2 * few, "{many} records with {MANY} rooms, and {few} with 50");
 }
 
+/// A backend changes rooms faster than they could be counted with a commit for each.
+#[test]
+fn changed_rooms_are_counted_in_few_commits() {
+    let mut scenario = shop(MANY);
+    writes_everywhere(&mut scenario, MANY);
+    catches_up(&mut scenario);
+    scenario.advance_time(60);
+    let block = "<block xmlns='urn:xmpp:blocking'><item jid='rooms.a.example'/></block>";
+    let before = scenario.batches;
+    scenario.sends(C, &format!("<iq type='set' id='b'>{block}</iq>"));
+    scenario.sends(C, "<iq type='get' id='l'><inbox xmlns='urn:xmpp:inbox:1'/></iq>");
+    assert_eq!(between(&scenario.take(C).concat(), " total='", "'"), "0");
+    let commits = scenario.batches - before;
+    assert!(commits < MANY as u64 / 10, "{commits} commits");
+}
+
 #[test]
 fn message_waits_until_its_subscription_can_be_read() {
     let mut scenario = shop(40);
