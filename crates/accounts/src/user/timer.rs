@@ -68,6 +68,11 @@ impl UserTimer {
         effects.ensure_timer(after, self.token());
     }
 
+    /// See [`Effects::cancel_timer`].
+    pub(crate) fn cancel(self, effects: &mut Effects) {
+        effects.cancel_timer(self.token());
+    }
+
     /// See [`Effects::is_timer_set`].
     pub(crate) fn is_set(self, effects: &Effects) -> bool {
         effects.is_timer_set(self.token())

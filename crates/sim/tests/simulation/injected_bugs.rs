@@ -41,6 +41,8 @@ fn acknowledgement_before_commit_is_caught() {
 #[test]
 fn missing_deduplication_is_caught() {
     check(1, InjectedBugs::SKIP_THE_DEDUPE, "twice in stream");
+    // A cluster also repeats the forwards that a removed member had not acknowledged yet.
+    check(3, InjectedBugs::SKIP_THE_DEDUPE, "twice");
 }
 
 #[test]
@@ -83,6 +85,16 @@ fn unread_message_settled_after_a_move_is_caught() {
 #[test]
 fn service_after_the_lease_is_caught() {
     check(3, InjectedBugs::SERVE_AFTER_THE_LEASE, "serves");
+}
+
+#[test]
+fn renewal_that_reads_no_leases_is_caught() {
+    check(3, InjectedBugs::IGNORE_RENEWED_COUNTERS, "asked about a user");
+}
+
+#[test]
+fn cancelled_settling_is_caught() {
+    check(3, InjectedBugs::CANCEL_SETTLING, "is still in");
 }
 
 #[test]

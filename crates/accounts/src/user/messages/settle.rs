@@ -7,7 +7,7 @@ use crate::user::timer::UserTimer;
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use stentor_engine::LogRow;
-use stentor_engine::{Effects, LogId, Now, StreamId};
+use stentor_engine::{Effects, InjectedBugs, LogId, Now, StreamId};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::delivery::{SettleUrgency, SettledEntry};
@@ -88,10 +88,10 @@ impl User {
     /// Removes settled entries together with another write, or soon.
     pub(crate) fn settle_lazily(&mut self, now: Now, effects: &mut Effects) {
         let is_urgent = self.delivery.settle_urgency() == SettleUrgency::Immediate;
-        if is_urgent || self.delivery.settled_count() >= SETTLED_SENT_MAX {
+        // A confirmation writes nothing itself. So the write before the last one takes the entries along.
+        let settled_max = SETTLED_SENT_MAX - usize::from(!effects.writes().is_empty());
+        if is_urgent || self.delivery.settled_count() >= settled_max {
             self.write_settled_sent(now, effects);
-        } else if self.delivery.settled_count() > 0 {
-            UserTimer::SettleSent.ensure(SETTLE_SENT_DELAY, effects);
         }
         self.record_idle_if_quiet(effects);
         if self.inbox.unrecorded() >= SETTLED_MAX {
@@ -100,8 +100,14 @@ impl User {
         if !self.settled.is_empty() && (!effects.writes().is_empty() || self.settled.len() >= SETTLED_MAX) {
             self.write_settled_received(now, effects);
         }
-        if !self.settled.is_empty() || self.inbox.unrecorded() > 0 {
-            UserTimer::SettleReceived.ensure(SETTLE_DELAY, effects);
+        // A timer that was left from earlier entries would give the next ones less time to find a write.
+        let has_received = !self.settled.is_empty() || self.inbox.unrecorded() > 0;
+        let may_wait = !self.hosts.injected_bugs.is_enabled(InjectedBugs::CANCEL_SETTLING);
+        for (timer, delay, is_needed) in [
+            (UserTimer::SettleSent, SETTLE_SENT_DELAY, self.delivery.settled_count() > 0),
+            (UserTimer::SettleReceived, SETTLE_DELAY, has_received),
+        ] {
+            if is_needed && may_wait { timer.ensure(delay, effects) } else { timer.cancel(effects) }
         }
     }
 

@@ -60,6 +60,31 @@ fn sent_and_received_messages_are_settled_by_one_commit() {
     assert_eq!(scenario.batches - before, 2);
 }
 
+#[test]
+fn steady_chat_needs_no_commit_for_settling() {
+    let mut scenario = Scenario::online(&[A, B]);
+    for client in [A, B] {
+        scenario.enables_sm(client, true);
+    }
+    scenario.advance_time(60);
+    let mut exchange = |number: u32| {
+        for (from, client, to) in [(A, B, "bob@b.example"), (B, A, "alice@a.example")] {
+            scenario.sends(from, &chat(to, &number.to_string()));
+            scenario.acks(client, number);
+        }
+        // The pauses are shorter than the delays of settling, and the whole chat is longer.
+        scenario.advance_time(u64::from(number % 2));
+        scenario.batches
+    };
+    let before = exchange(1);
+    let after = (2..=41).map(&mut exchange).max();
+    assert_eq!(
+        after,
+        Some(before + 40 * 4),
+        "each message has one commit of its sender, and one of its recipient"
+    );
+}
+
 /// XEP-0160 3 to 5: stored messages go to the first client that takes messages, in order and after its presence. The
 /// same holds after a restart.
 #[test]

@@ -237,8 +237,8 @@ fn cost(prepare: impl FnOnce(&mut Scenario)) -> (u64, String) {
 #[test]
 fn message_without_webhook_costs_the_same() {
     let without = cost(|_| {});
-    // Two write sets per message, and some that settle several messages together. It was 414 before webhooks too.
-    assert_eq!(without.0, 2 * 200 + 14);
+    // Two write sets per message, and one for each online account that settles its last messages.
+    assert_eq!(without.0, 2 * 200 + 2);
     let elsewhere =
         Webhook { domains: ["memory.example".to_owned()].into(), ..webhook("elsewhere", &all_kinds()) };
     let others =
