@@ -18,6 +18,7 @@ from servers import PASSWORD, in_base64
 WAIT_SECONDS = 200
 BIND = "xmlns='urn:ietf:params:xml:ns:xmpp-bind'"
 SASL = "xmlns='urn:ietf:params:xml:ns:xmpp-sasl'"
+SM = "xmlns='urn:xmpp:sm:3'"
 
 
 class Stream:
@@ -93,6 +94,9 @@ class Client(Stream):
         self.authenticate(name)
         self.open("jabber:client", server.domain)
         self.read()
+        self.bind(resource)
+
+    def bind(self, resource: str) -> None:
         self.result("type='set'", f"<bind {BIND}><resource>{resource}</resource></bind>")
 
     def start_tls(self, plain: socket.socket, server: Any) -> ssl.SSLSocket:
@@ -109,6 +113,42 @@ class Client(Stream):
         self.send(f"<response {SASL}>{in_base64(f'{final},p={proof}'.encode())}</response>")
         if not self.read().tag.endswith("success"):
             sys.exit(f"{name} cannot log in")
+
+
+class ManagedClient(Client):
+    """A client with stream management. It resumes the stream of `previous`, if there is one."""
+
+    def __init__(self, server: Any, name: str, previous: "ManagedClient | None" = None) -> None:
+        self.handled: int = previous.handled if previous else 0
+        self.stream_id: str | None = previous.stream_id if previous else None
+        super().__init__(server, name)
+
+    def bind(self, resource: str) -> None:
+        if self.stream_id:
+            self.send(f"<resume {SM} previd='{self.stream_id}' h='{self.handled}'/>")
+            self.read_until_tag("resumed")
+            return
+        super().bind(resource)
+        self.send(f"<enable {SM} resume='true'/>")
+        self.stream_id, self.handled = self.read_until_tag("enabled").get("id"), 0
+        self.send("<presence/>")
+        self.receive("presence")
+
+    def read_until_tag(self, name: str) -> Element:
+        while (tag := (element := self.read()).tag.rpartition("}")[2]) != name:
+            if tag == "failed":
+                sys.exit(f"stream management has failed instead of <{name}/>")
+            self.handled += tag in ("message", "presence", "iq")
+        return element
+
+    def send_with_request(self, stanza: str) -> None:
+        self.send(f"{stanza}<r {SM}/>")
+
+    def receive(self, name: str) -> None:
+        """Waits for a stanza, and acknowledges it."""
+        self.read_until_tag(name)
+        self.handled += 1
+        self.send(f"<a {SM} h='{self.handled}'/>")
 
 
 @functools.cache

@@ -67,11 +67,15 @@ class EjabberdNode(Ejabberd):
     def environment(self):
         return {**super().environment(), "ERL_EPMD_PORT": str(self.mapper), "ERL_EPMD_ADDRESS": "127.0.0.1"}
 
+    def in_system(self, command):
+        """The command that runs another program of the node's system."""
+        return command
+
     def control(self, *command):
         """What `ejabberdctl COMMAND...` does."""
         result = subprocess.run(
-            ["/usr/bin/erl", "-sname", f"control{secrets.token_hex(4)}@localhost", "-hidden", "-noinput",
-             *self.distribution(), "-s", "ejabberd_ctl", "-extra", self.node, *command],
+            self.in_system(["/usr/bin/erl", "-sname", f"control{secrets.token_hex(4)}@localhost", "-hidden", "-noinput",
+                            *self.distribution(), "-s", "ejabberd_ctl", "-extra", self.node, *command]),
             env={"PATH": os.environ["PATH"], "HOME": str(self.folder), **self.environment()},
             capture_output=True, text=True, check=False, timeout=START_SECONDS,
         )
@@ -85,12 +89,13 @@ class EjabberdCluster(Server):
 
     name = "ejabberd, 3 nodes"
     packages = ["ejabberd"]
+    node_kind = EjabberdNode
 
     def __init__(self, folder, certificate, key, options):
         super().__init__(folder, certificate, key, options)
         folder.chmod(0o755)
         self.mapper, cookie = free_port(), secrets.token_hex(16)
-        self.nodes = [EjabberdNode(folder / f"node{number}", certificate, key, options, number, self.mapper, cookie)
+        self.nodes = [self.node_kind(folder / f"node{number}", certificate, key, options, number, self.mapper, cookie)
                       for number in range(1, MEMBERS + 1)]
         self.names = None
 
@@ -99,9 +104,12 @@ class EjabberdCluster(Server):
             node.configure()
 
     def add_accounts(self, count):
-        first, *others = self.nodes
         with self.names_known():
-            first.add_accounts(count)
+            self.nodes[0].add_accounts(count)
+        self.join()
+
+    def join(self):
+        first, *others = self.nodes
         with self.running():
             for node in others:
                 node.control("join_cluster", first.node)
@@ -118,7 +126,7 @@ class EjabberdCluster(Server):
     def names_known(self):
         """With the nodes' own epmd."""
         names = subprocess.Popen(
-            ["/usr/bin/epmd", "-port", str(self.mapper), "-address", "127.0.0.1"],
+            self.nodes[0].in_system(["/usr/bin/epmd", "-port", str(self.mapper), "-address", "127.0.0.1"]),
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True,
         )
         try:

@@ -11,12 +11,13 @@ from typing import Any
 import day_cpu
 import day_disk
 import day_memory
-from day_servers import Costs, EjabberdDay, ProsodyDay, Site, StentorClusterDay, StentorDay, StentorPostgresDay
+from day_peers import EjabberdClusterDay, EjabberdDay, ProsodyDay
+from day_servers import Costs, Site, StentorClusterDay, StentorDay, StentorPostgresDay
 from day_sizes import DaySizes, sizes_of
 
 KINDS = {
     "prosody": ProsodyDay, "ejabberd": EjabberdDay, "stentor": StentorDay, "stentor-postgres": StentorPostgresDay,
-    "stentor-cluster": StentorClusterDay,
+    "ejabberd-cluster": EjabberdClusterDay, "stentor-cluster": StentorClusterDay,
 }
 QUICK_KINDS = "prosody,ejabberd,stentor,stentor-postgres"
 
@@ -41,7 +42,7 @@ def latency(name: str) -> Callable[[Costs], str]:
 
 
 CPU, DISK = "CPU per user and day, with the database", "disk per user and day"
-MEMORY_BASE, MEMORY = "memory, base", "memory per connected user"
+MEMORY_BASE, MEMORY = "memory without the database, base", "memory per connected user"
 # The title of each row, and how its cell is made.
 ROWS: dict[str, Callable[[Costs], str]] = {
     CPU: lambda costs: f"{costs['cpu']:,.0f} ms",
@@ -52,6 +53,8 @@ ROWS: dict[str, Callable[[Costs], str]] = {
     MEMORY: lambda costs: f"{costs['memory'] / 1e3:,.0f} kB",
     DISK: lambda costs: f"{costs['disk'] / 1e3:,.0f} kB",
     "disk per archived message, 100 bytes of text": lambda costs: f"{costs['text_disk']:,.0f} bytes",
+    "likewise, 100 bytes of prose": lambda costs: f"{costs['prose_disk']:,.0f} bytes",
+    "likewise, without `VACUUM FULL`": lambda costs: f"{costs['prose_disk_in_use']:,.0f} bytes",
     "disk per archived message, encrypted": lambda costs: f"{costs['encrypted_disk']:,.0f} bytes",
     "delivery of a message, median/p99": latency("delivery"),
     "resumption until caught up, median/p99": latency("resumptions"),

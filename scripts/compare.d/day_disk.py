@@ -7,19 +7,19 @@ from typing import Any
 import day_backup
 import history
 from client import Client
-from day_servers import Costs, Site, StentorClusterDay, StentorDay
+from day_servers import Costs, Site, StentorDay
 from day_sizes import BATCH, DaySizes
 from servers import DOMAIN
 
 # Messages whose size is measured go to so many recipients.
 RECIPIENTS = 5
+TEXTS = {"text_disk": history.natural, "prose_disk": history.prose, "encrypted_disk": history.encrypted}
 
 
 def send_messages(server: Any, sizes: DaySizes, children: Callable[[random.Random, str], str]) -> int:
     """Returns the number of delivered messages. Each is in the archives of both its users."""
-    entrance = server.members[0] if isinstance(server, StentorClusterDay) else server
     names = [f"load{sizes.disk_users + number}" for number in range(RECIPIENTS + 1)]
-    sender, *recipients = clients = [Client(entrance, name) for name in names]
+    sender, *recipients = clients = [Client(server.entrance(), name) for name in names]
     for client in clients:
         client.send("<presence/>")
         client.result("type='get'", "<query xmlns='jabber:iq:roster'/>")
@@ -53,10 +53,14 @@ def measure(site: Site, kind: Any, sizes: DaySizes) -> Costs:
         user_days = server.play(*day)["day"]["user_days"]
         after = size()
         costs = {"disk": (after - before) / user_days}
-        for name, children in (("text_disk", history.natural), ("encrypted_disk", history.encrypted)):
+        for name, children in TEXTS.items():
             count = send_messages(server, sizes, children)
+            server.wait_until_quiet()
+            in_use = server.disk_bytes() if server.postgres else None
             before, after = after, size()
             costs[name] = (after - before) / count
+            # The embedded store compacts itself.
+            costs[f"{name}_in_use"] = ((in_use or after) - before) / count
     if kind is StentorDay:
         costs["backup"] = day_backup.measure([site], sizes, runs=1)[0]["backup"]
     return costs

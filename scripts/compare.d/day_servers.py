@@ -1,13 +1,12 @@
 """The servers of the published figures: with archives, rooms, avatars and push, and filled with the same history.
 
-docs/benchmarks.md lists the options with which the peers are tuned.
+day_peers.py has ejabberd and Prosody.
 """
 
 import argparse
 import contextlib
 import dataclasses
 import itertools
-import random
 import resource
 import shutil
 import subprocess
@@ -17,33 +16,18 @@ import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
-import debian_root
 import usage
-from client import Client
-from clusters import Postgres, StentorClusterKept, StentorMember
-from durable import EJABBERD_SETTINGS, PROSODY_ROOMS, debian_version
-from history import History, random_id
+from clusters import StentorClusterKept, StentorMember
+from history import History
+from peers import database_beside
 from rows import faults
-from servers import (
-    DOMAIN,
-    ITERATIONS,
-    SALT,
-    Ejabberd,
-    Prosody,
-    Stentor,
-    contacts,
-    in_base64,
-    stretched,
-)
+from servers import DOMAIN, Stentor
 
 # isort: split
 from ports import free_port
 
 PUSH_DOMAIN, PUSH_SECRET = f"push.{DOMAIN}", "the-secret-of-the-push-component"
-# The streams of sleeping phones are kept for as long as `stentor-load day` asks.
-RESUME_SECONDS = 3_600
 PATIENCE = ["--patience", 120, "--login-timeout", 120, "--settle", 0.5]
 QUIET_SECONDS_MAX = 20
 COMPACT = ["cargo", "run", "--quiet", "--locked", "--profile=ci", "--package=stentor-store", "--example=compact"]
@@ -51,47 +35,6 @@ NO_HISTORY = History(0, 0)
 
 # The figures of one server, by name. CPU and latencies are in milliseconds, memory and disk in bytes.
 Costs = dict[str, float]
-
-# ejabberd.yml(5) recommends the number of online users, and twenty times that for rosters. A full cache is cleared.
-EJABBERD_CACHES = "cache_size: 100000\n"
-EJABBERD_ROSTER = "versioning: true\n    store_current_id: true\n    cache_size: 2000000"
-
-EJABBERD_LISTENER = f"""  -
-    port: @WEB_PORT@
-    ip: "127.0.0.1"
-    module: ejabberd_service
-    hosts:
-      "{PUSH_DOMAIN}":
-        password: "{PUSH_SECRET}"
-"""
-EJABBERD_MODULES = f"""  mod_caps: {{}}
-  mod_mam:
-    default: always
-    compress_xml: true
-    assume_mam_usage: true
-  mod_muc:
-    host: "rooms.{DOMAIN}"
-    preload_rooms: false
-    default_room_options:
-      mam: true
-  mod_pubsub:
-    access_createnode: all
-    plugins: ["flat", "pep"]
-  mod_push: {{}}
-  mod_push_keepalive: {{}}
-"""
-PROSODY_SETTINGS = """modules_disabled = {{ "s2s" }}
-storage = {{ archive = "sql"; muc_log = "sql" }}
-sql = {{ driver = "PostgreSQL"; host = "{0.hostname}"; port = {0.port}; database = "postgres";
-        username = "{0.username}"; password = "{0.password}" }}
-default_archive_policy = true
-archive_expires_after = "never"
-smacks_hibernation_time = {1}
-smacks_max_queue_size = 5000
-network_settings = {{ nagle = false; tcp_backlog = 1024 }}
-gc = {{ mode = "generational" }}
-component_ports = {{ @WEB_PORT@ }}
-"""
 
 
 def psql(postgres: Any, statement: str, rows: Iterable[Iterable[object]] = ()) -> str:
@@ -126,15 +69,16 @@ class DayServer:
     postgres: Any = None
     history = NO_HISTORY
 
-    def version(self) -> str:
-        return subprocess.check_output([self.options.stentor, "--version"], text=True).split()[1]
+    def entrance(self) -> Any:
+        """The process to which a single client or a component connects."""
+        return self
 
     def say(self, text: str) -> None:
         print(f"{time.strftime('%H:%M:%S')} {self.name}: {text}", file=sys.stderr, flush=True)
 
     def push_options(self) -> list[str]:
         """None of these servers listens for the web, so the component has that port."""
-        address = f"127.0.0.1:{self.web_port}"
+        address = f"127.0.0.1:{self.entrance().web_port}"
         return ["--push-domain", PUSH_DOMAIN, "--push-connect", address, "--push-secret", PUSH_SECRET]
 
     def awaited_ports(self) -> list[int]:
@@ -185,101 +129,15 @@ class DayServer:
             self.postgres.stop()
 
 
-class Peer(DayServer):
-    """A server that runs in the system `debian_root.PEERS`. Its name is that of its package."""
-
-    packages = [debian_root.TOOL]
-    starts_as_root = True
-
-    def command(self) -> list[str]:
-        return debian_root.PEERS.command(self.folder, super().command())  # type: ignore[misc]
-
-    def version(self) -> str:
-        return debian_version(self.name.lower(), debian_root.PEERS.root)
-
-
-class ProsodyDay(Peer, Prosody):
-    """Its archives are in PostgreSQL. With files, it would read a user's whole archive for each query."""
-
-    modules = '"mam"; "pep"; "cloud_notify";'
-    components = f'{PROSODY_ROOMS}Component "{PUSH_DOMAIN}"\ncomponent_secret = "{PUSH_SECRET}"\n'
-
-    def configure(self) -> None:
-        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
-        self.settings = PROSODY_SETTINGS.format(urlsplit(self.postgres.url), RESUME_SECONDS)
-        super().configure()
-
-    def add_accounts(self, count: int) -> None:
-        super().add_accounts(count)
-        # Prosody creates its tables for the first query.
-        with self.running():
-            client = Client(self, "load0")
-            client.result("type='set'", "<query xmlns='urn:xmpp:mam:2'/>")
-            client.close()
-        rng = random.Random(0)
-        rows = (
-            (DOMAIN, entry.owner, "archive", random_id(rng), entry.milliseconds // 1000, f"{entry.peer}@{DOMAIN}",
-             "xml", entry.stanza())
-            for entry in itertools.chain.from_iterable(self.history.meshes())
-        )
-        columns = 'host, "user", store, key, "when", "with", type, value'
-        psql(self.postgres, f"COPY prosodyarchive ({columns}) FROM STDIN", rows)
-
-    def disk_bytes(self) -> int:
-        return super().disk_bytes() + folder_bytes(self.folder)
-
-
-class EjabberdDay(Peer, Ejabberd):
-    """All its data is in PostgreSQL."""
-
-    modules, listeners = EJABBERD_MODULES, EJABBERD_LISTENER
-
-    def command(self) -> list[str]:
-        # With Nagle's algorithm, some statements to PostgreSQL wait 40 ms.
-        return [*super().command(), "-kernel", "inet_default_connect_options", "[{nodelay,true}]"]
-
-    def environment(self) -> dict[str, str]:
-        system = debian_root.PEERS.root
-        libraries = next(system.glob("usr/lib/*/ejabberd-*")).parent.relative_to(system)
-        return {**super().environment(), "ERL_LIBS": f"/{libraries}"}
-
-    def configure(self) -> None:
-        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
-        psql(self.postgres, rf"\i '{debian_root.PEERS.root}/usr/share/ejabberd/sql/pg.sql'")
-        self.settings = EJABBERD_SETTINGS.format(urlsplit(self.postgres.url)) + EJABBERD_CACHES
-        super().configure()
-        file = self.folder / "ejabberd.yml"
-        replace_in_file(file, "auth_method: internal", "auth_method: sql")
-        replace_in_file(file, "versioning: true", EJABBERD_ROSTER)
-        replace_in_file(file, "mod_stream_mgmt: {}", f"mod_stream_mgmt:\n    max_resume_timeout: {RESUME_SECONDS}")
-
-    def add_accounts(self, count: int) -> None:
-        stored_key, *others = (in_base64(key) for key in (*stretched(), SALT.encode()))
-        # The type 3 is SCRAM-SHA-256.
-        users = ((f"load{number}", 3, stored_key, *others, ITERATIONS) for number in range(count))
-        psql(self.postgres, "COPY users (username, type, password, serverkey, salt, iterationcount) FROM STDIN", users)
-        rosters = ((f"load{number}", jid, "", "B", False, "N", "", "N", "", "item")
-                   for number in range(count) for jid in contacts(number, count, DOMAIN))
-        columns = "username, jid, nick, subscription, approved, ask, askmessage, server, subscribe, type"
-        psql(self.postgres, f"COPY rosterusers ({columns}) FROM STDIN", rosters)
-        psql(self.postgres, "COPY archive (username, timestamp, peer, bare_peer, xml, txt, kind, nick) FROM STDIN",
-             self.archive_rows())
-
-    def archive_rows(self) -> Iterator[tuple[object, ...]]:
-        for entry in itertools.chain.from_iterable(self.history.meshes()):
-            peer = f"{entry.peer}@{DOMAIN}"
-            text = entry.children.partition("<body>")[2].partition("</body>")[0]
-            full_peer = peer if entry.is_outgoing else f"{peer}/phone"
-            stanza = entry.stanza("jabber:client")
-            yield entry.owner, entry.milliseconds * 1000, full_peer, peer, stanza, text, "chat", ""
-
-
 class StentorDay(DayServer, Stentor):
     """With the embedded store."""
 
     keep = archive = "true"
     # The sections that the configuration has besides.
     more = ""
+
+    def version(self) -> str:
+        return subprocess.check_output([self.options.stentor, "--version"], text=True).split()[1]
 
     def configure(self) -> None:
         self.http_port = free_port()
@@ -328,7 +186,7 @@ class StentorPostgresDay(StentorDay):
     name = "Stentor on PostgreSQL"
 
     def configure(self) -> None:
-        self.postgres = Postgres(self.folder.with_name(f"{self.folder.name}-postgres"))
+        self.postgres = database_beside(self.folder)
         self.more = self.postgres.stentor_store(self.folder)
         super().configure()
 
@@ -346,8 +204,11 @@ class StentorClusterDay(DayServer, StentorClusterKept):
         self.members[0].history = self.history
         super().add_accounts(count)
 
-    def push_options(self) -> list[str]:
-        return list(self.members[0].push_options())
+    def entrance(self) -> Any:
+        return self.members[0]
+
+    def version(self) -> str:
+        return str(self.entrance().version())
 
 
 @dataclasses.dataclass(frozen=True)

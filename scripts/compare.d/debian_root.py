@@ -68,6 +68,9 @@ class DebianSystem:
             ], check=True)
             (draft / "installed").write_text("\n".join(self.packages))
             draft.rename(self.path)
+        # Erlang's nodes find each other by this name.
+        if not (hosts := self.path / "etc/hosts").exists():
+            hosts.write_text("127.0.0.1 localhost\n")
         return self.path
 
     def command(self, folder: Path, words: list[str], files: Mapping[str, Path] | None = None) -> list[str]:

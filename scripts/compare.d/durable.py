@@ -1,15 +1,13 @@
 """The servers of scripts/compare-chaos: each with its most durable settings, and all with their data in PostgreSQL."""
 
 import argparse
-import contextlib
 import subprocess
-import time
-from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusters import EjabberdCluster, EjabberdNode, Postgres, StentorClusterKept
-from servers import DOMAIN, START_SECONDS, Prosody, Server
+from clusters import Postgres, StentorClusterKept
+from peers import PeerEjabberdCluster, PeerProsody, create_ejabberd_tables, database_beside
+from servers import DOMAIN, Server
 
 # Stream management sends unacknowledged messages again when a session ends, and has no limit. See ejabberd.yml(5).
 EJABBERD_STREAMS = """  mod_stream_mgmt:
@@ -55,25 +53,6 @@ muc_log_expires_after = "never"
 """
 
 
-def debian_version(package: str, root: Path = Path("/")) -> str:
-    """The version of the program in a package of the system at `root`, without Debian's revision."""
-    query = ["dpkg-query", f"--admindir={root / 'var/lib/dpkg'}", "-W", "-f", "${source:Upstream-Version}", package]
-    return subprocess.check_output(query, text=True)
-
-
-def wait_until_started(node: EjabberdNode) -> None:
-    """A node opens its ports before it has started. Until then, `ejabberdctl status` fails."""
-    deadline = time.monotonic() + START_SECONDS
-    while True:
-        try:
-            node.control("status")
-            return
-        except SystemExit:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(1)
-
-
 class Durable(Server):
     """A server whose processes and database can be made to fail."""
 
@@ -104,16 +83,13 @@ class DurableStentor(StentorClusterKept, Durable):
         return list(self.members)
 
 
-class DurableEjabberd(EjabberdCluster, Durable):
-    packages = ["ejabberd", "erlang-p1-pgsql"]
-
+class DurableEjabberd(PeerEjabberdCluster, Durable):
     def __init__(self, folder: Path, certificate: Path, key: Path, options: argparse.Namespace) -> None:
         super().__init__(folder, certificate, key, options)
-        self.postgres = Postgres(folder.with_name(f"{folder.name}-postgres"))
+        self.postgres = database_beside(folder)
 
     def configure(self) -> None:
-        schema = ["--set", "ON_ERROR_STOP=1", "--file", "/usr/share/ejabberd/sql/pg.sql"]
-        subprocess.run(["psql", "--quiet", *schema, self.postgres.url], check=True, stdout=subprocess.DEVNULL)
+        create_ejabberd_tables(self.postgres)
         for node in self.nodes:
             node.settings, node.modules = EJABBERD_SETTINGS.format(urlsplit(self.postgres.url)), EJABBERD_MODULES
             node.has_rosters = False
@@ -122,15 +98,8 @@ class DurableEjabberd(EjabberdCluster, Durable):
             before, after = file.read_text().split("  mod_stream_mgmt: {}\n")
             file.write_text(before + EJABBERD_STREAMS + after)
 
-    @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
-        with super().running():
-            for node in self.nodes:
-                wait_until_started(node)
-            yield
-
     def title(self) -> str:
-        return f"ejabberd {debian_version('ejabberd')}, 3 nodes"
+        return f"ejabberd {self.version()}, 3 nodes"
 
     def processes(self) -> list[Server]:
         return list(self.nodes)
@@ -139,17 +108,16 @@ class DurableEjabberd(EjabberdCluster, Durable):
         self.postgres.stop()
 
 
-class DurableProsody(Prosody, Durable):
-    packages = ["prosody", "lua-dbi-postgresql"]
+class DurableProsody(PeerProsody, Durable):
     modules, components = '"mam";', PROSODY_ROOMS
 
     def __init__(self, folder: Path, certificate: Path, key: Path, options: argparse.Namespace) -> None:
         super().__init__(folder, certificate, key, options)
-        self.postgres = Postgres(folder.with_name(f"{folder.name}-postgres"))
+        self.postgres = database_beside(folder)
         self.settings = PROSODY_SETTINGS.format(urlsplit(self.postgres.url))
 
     def title(self) -> str:
-        return f"Prosody {debian_version('prosody')}, 1 process"
+        return f"Prosody {self.version()}, 1 process"
 
     def processes(self) -> list[Server]:
         return [self]

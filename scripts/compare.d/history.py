@@ -1,12 +1,15 @@
 """Messages for benchmarks: natural text, encrypted messages, and the chats of past days, the same for every server."""
 
 import base64
+import functools
 import itertools
 import random
 import time
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
+from xml.sax.saxutils import escape
 
 from servers import CONTACTS, DOMAIN
 
@@ -14,6 +17,8 @@ from servers import CONTACTS, DOMAIN
 MESH_USERS, WAKE_UPS, CHAT_MESSAGES, TEXT_BYTES, KEY_BYTES, KEYS = CONTACTS + 1, 20, 39, 100, 98, 3
 DAY_MILLISECONDS = 86_400_000
 STORE_HINT = "<store xmlns='urn:xmpp:hints'/>"
+# Real prose that every Debian system has.
+PROSE = Path("/usr/share/common-licenses/GPL-3")
 # Frequent words come first.
 WORDS = """
 I you the to a it and that is in of for my me we on have so but not do was be just at are with can this will if get go
@@ -63,12 +68,27 @@ def random_base64(rng: random.Random, count: int) -> str:
     return base64.b64encode(rng.randbytes(count)).decode()
 
 
-def natural(rng: random.Random, _message_id: str) -> str:
-    """The children of an unencrypted message: TEXT_BYTES of words, a chat state and a receipt request."""
-    words = rng.choices(WORDS, cum_weights=CUMULATIVE_WEIGHTS, k=TEXT_BYTES // 2 + 1)
-    text = " ".join(word + rng.choice(",.?") if rng.random() < 0.12 else word for word in words)
-    return (f"<body>{text[:TEXT_BYTES]}</body><active xmlns='http://jabber.org/protocol/chatstates'/>"
+def unencrypted(text: str) -> str:
+    """The children of a message: the first TEXT_BYTES of a text, a chat state and a receipt request."""
+    return (f"<body>{escape(text[:TEXT_BYTES])}</body><active xmlns='http://jabber.org/protocol/chatstates'/>"
             "<request xmlns='urn:xmpp:receipts'/>")
+
+
+def natural(rng: random.Random, _message_id: str) -> str:
+    """The children of a message of random WORDS."""
+    words = rng.choices(WORDS, cum_weights=CUMULATIVE_WEIGHTS, k=TEXT_BYTES // 2 + 1)
+    return unencrypted(" ".join(word + rng.choice(",.?") if rng.random() < 0.12 else word for word in words))
+
+
+@functools.cache
+def prose_words() -> list[str]:
+    return PROSE.read_text().split()
+
+
+def prose(rng: random.Random, _message_id: str) -> str:
+    """The children of a message with a random passage of PROSE."""
+    first = rng.randrange(len(prose_words()) - TEXT_BYTES)
+    return unencrypted(" ".join(prose_words()[first:first + TEXT_BYTES]))
 
 
 def encrypted(rng: random.Random, message_id: str) -> str:

@@ -37,6 +37,16 @@ def cpu(pids: list[int]) -> float:
     return seconds
 
 
+def wake_ups(pids: list[int]) -> int:
+    """How often the running threads of these processes and their children have gone to sleep."""
+    count = 0
+    for pid in with_children(pids):
+        for file in Path(f"/proc/{pid}/task").glob("*/status"):
+            with contextlib.suppress(OSError):
+                count += int(file.read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    return count
+
+
 def resident(pid: int) -> int:
     """The bytes of one process. Those that it shares count by its part, as in the reports of stentor-load."""
     found = re.search(r"^Pss:\s+(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text(), re.MULTILINE)

@@ -22,7 +22,9 @@ import day_cpu
 import day_disk
 import day_memory
 import day_sizes
-from day_servers import Peer, Site, StentorDay
+from day_peers import ProsodyDay, ProsodyFilesDay
+from day_servers import Site, StentorDay
+from peers import Peer
 
 # Bytes do not depend on the state of the machine. So the peers' columns of these tables also hold for another build.
 BYTE_TABLES = ["disk", "memory"]
@@ -68,7 +70,7 @@ class Benchmark:
                     self.results[table][name] = self.column(table, *columns[name])
 
     def columns(self, table: str, kinds: list[Any], previous: Path | None) -> dict[str, tuple[Any, Site]]:
-        columns = {kind.name: (kind, self.site) for kind in kinds if table != "family" or kind is StentorDay}
+        columns = {kind.name: (kind, self.site) for kind in kinds_of(table, kinds)}
         if table == "capacity" and previous:
             site = dataclasses.replace(self.site, options=self.bench.options(self.bench.copy(previous)))
             columns[f"{run(previous, '--version').strip().capitalize()}, earlier build"] = StentorDay, site
@@ -100,9 +102,23 @@ class Benchmark:
             return capacity.measure(server, sizes)
 
 
+def kinds_of(table: str, kinds: list[Any]) -> list[Any]:
+    """The columns of a table, in a run that measures these servers."""
+    if table == "family":
+        return [kind for kind in kinds if kind is StentorDay]
+    if table == "capacity" and ProsodyDay in kinds:
+        return [ProsodyFilesDay, *kinds]
+    return kinds
+
+
+def column_names(table: str) -> list[str]:
+    """Those of the manual's table, in its order."""
+    return [kind.name for kind in kinds_of(table, list(day.KINDS.values()))]
+
+
 def missing_columns(results: dict[str, Any]) -> list[str]:
-    names = {table: [kind.name for kind in day.KINDS.values()] for table in TABLES} | {"family": [StentorDay.name]}
-    return [f"{table}: {name}" for table in TABLES for name in names[table] if name not in results.get(table, {})]
+    return [f"{table}: {name}" for table in TABLES for name in column_names(table)
+            if name not in results.get(table, {})]
 
 
 def day_results(results: dict[str, Any]) -> dict[str, Any]:
