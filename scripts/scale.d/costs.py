@@ -11,7 +11,7 @@ from typing import Any
 
 from bench import COMPARE, Bench, Failed, Report, clean, cpu_per_operation, faults
 from database import Database, sql
-from deployment import Deployment
+from deployment import SPARE_SECONDS, Deployment
 from figures import Figure
 from sizes import Sizes
 
@@ -34,8 +34,6 @@ ARCHIVED_SLOWER_MAX, ARCHIVED_AIM, ARCHIVED_RUNS = 1.05, 0.9, 11
 HUGE = {features.HUGE, 2_000}
 # A short run before a row of memory. It loads the code, whose pages would count as memory of the clients.
 WARM_UP = {"--clients": 22, "--seconds": 0.5}
-# By then a member has closed the connections to its database that it does not need.
-SPARE_SECONDS = 13
 
 
 def archived(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator[Figure]:

@@ -21,6 +21,8 @@ from clusters import SLOTS
 from servers import DOMAIN, PASSWORD, Stentor, free_port, newest_backup_version, own
 
 WAIT_SECONDS = 90
+# By then a member has closed the connections to its database that it does not need.
+SPARE_SECONDS = 13
 # The server lets an address have only a few logins at a time, and a crowd has many addresses.
 SOURCES = [word for number in range(1, 251) for word in ("--source", f"127.0.1.{number}")]
 # Proxies that the environment names are not for loopback.
@@ -55,7 +57,7 @@ class Member:
         return [self.server.options.stentor, f"--config={self.server.folder}/stentor.toml", *map(str, arguments)]
 
     def metrics(self) -> dict[str, float]:
-        """Those without labels. Empty if it does not answer yet."""
+        """By their names and labels, without the prefix. Empty if it does not answer yet."""
         if self.server.process.poll() is not None:
             raise Failed(f"a member has ended:\n{self.log()}")
         try:
@@ -63,7 +65,7 @@ class Member:
                 text = answer.read().decode()
         except OSError:
             return {}
-        return {name: float(value) for name, value in re.findall(r"^stentor_(\w+) (\S+)$", text, re.MULTILINE)}
+        return {name: float(value) for name, value in re.findall(r"^stentor_(\S+) (\S+)$", text, re.MULTILINE)}
 
     def accounts(self, after: str) -> list[Any]:
         """One page of `stentor user list`, from the control socket. The command itself reads all pages."""
@@ -90,10 +92,13 @@ class Member:
 
 
 class Deployment:
-    """With `members` = 0, it is one server that is no cluster. `address` replaces that of the database."""
+    """With `members` = 0, it is one server that is no cluster. `address` replaces that of the database, and
+    `program` the bench's `stentor`."""
 
-    def __init__(self, bench: Bench, database: Database, members: int, address: str | None = None) -> None:
+    def __init__(self, bench: Bench, database: Database, members: int, address: str | None = None,
+                 program: str | None = None) -> None:
         self.bench, self.database, self.is_cluster = bench, database, members > 0
+        self.options = bench.options(program)
         self.folder = bench.place()
         password = self.folder / "password"
         password.write_text(f"{database.password}\n")
@@ -104,7 +109,7 @@ class Deployment:
         if self.is_cluster:
             run(bench.stentor, "cluster", "init", self.folder / "trust", *[f"--member={name}" for name in names])
         self.members = [
-            Member(Stentor(self.folder / name, *bench.certificate, bench.options()), store + self.cluster(name))
+            Member(Stentor(self.folder / name, *bench.certificate, self.options), store + self.cluster(name))
             for name in names
         ]
 
@@ -120,7 +125,7 @@ class Deployment:
     def seed(self, *options: object) -> None:
         """Fills the empty database. The options are those of `stentor-load seed`."""
         seed = [self.bench.load, "seed", "-", "--domain", DOMAIN, "--password", PASSWORD, "--keys", "sha-256"]
-        format_level = newest_backup_version(self.bench.stentor) - 1
+        format_level = newest_backup_version(self.options.stentor) - 1
         seed += ["--format-level", str(format_level)]
         with self.database.filling(), child([*seed, *map(str, options)], stdout=subprocess.PIPE) as seeding:
             restore = self.members[0].command("restore", "-")

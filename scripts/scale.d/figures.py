@@ -36,11 +36,13 @@ def number(value: float) -> str:
 
 def markdown(rows: dict[str, Any]) -> str:
     """The table of a run, from its JSON."""
-    lines = ["| | measured | from |", "|---|---:|---|"]
+    lines = ["| | measured | limit | from |", "|---|---:|---:|---|"]
     for name, row in rows.items():
         for figure in (Figure(**fields) for fields in row["figures"]):
             detail = "; ".join(filter(None, [figure.detail, figure.faults])).replace("|", "\\|").replace("<", "&lt;")
-            lines.append(f"| {figure.title} | {number(figure.value)} | {detail} |")
+            value = number(figure.value) + ("" if figure.reaches(figure.must) else ", **missed**")
+            limit = f"{'≥' if figure.is_more_better else '≤'} {number(figure.must)}"
+            lines.append(f"| {figure.title} | {value} | {limit} | {detail} |")
         if row["error"]:
-            lines.append(f"| `{name}` | | the measurement failed |")
+            lines.append(f"| `{name}` | | | the measurement failed |")
     return "\n".join(lines) + "\n"

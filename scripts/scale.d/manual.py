@@ -7,6 +7,7 @@ from typing import Any
 
 import capacity
 import chart
+import figures
 import operations
 import published
 import sizing
@@ -16,9 +17,10 @@ import day
 import threads
 from rows import faults
 
-# The README shows these rows of the day, and these servers.
+# The README shows these rows of the day.
 HEADLINES = [day.CPU, day.DISK, day.MEMORY_BASE, day.MEMORY]
-HEADLINE_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
+# The text around the tables needs these columns.
+NEEDED_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
 
 # The texts for each page, by the names of their marks.
 Blocks = dict[str, dict[str, str]]
@@ -82,7 +84,7 @@ def summary(results: dict[str, Any]) -> str:
 def day_blocks(results: dict[str, Any]) -> Blocks:
     """`results` are those of `scripts/compare --tables day`."""
     servers, sizes = results["servers"], results["sizes"]
-    if missing := [name for name in HEADLINE_SERVERS if "cpu_min" not in servers.get(name, {}).get("costs", {})]:
+    if missing := [name for name in NEEDED_SERVERS if "cpu_min" not in servers.get(name, {}).get("costs", {})]:
         raise ValueError(f"the day was not measured on: {', '.join(missing)}")
     peers = " and ".join(f"{name} {servers[name]['version']}" for name in ("Prosody", "ejabberd"))
     introduction = (
@@ -98,7 +100,7 @@ def day_blocks(results: dict[str, Any]) -> Blocks:
     for name, result in servers.items():
         if (users := result["costs"].get("memory_users", sizes["idle_users"])) != sizes["idle_users"]:
             conditions += f" For the memory of {name}, the larger number was {users:,}."
-    headline = day.markdown({name: servers[name] for name in HEADLINE_SERVERS}, HEADLINES)
+    headline = day.markdown(servers, HEADLINES)
     costs = {name: result["costs"] for name, result in servers.items()}
     return {
         "README.md": {"day": f"{paragraph(introduction)}\n{headline}"},
@@ -112,9 +114,12 @@ def blocks(results: dict[str, Any]) -> Blocks:
     rates = {name: column["capacity"] for name, column in results["capacity"].items()}
     pages = day_blocks(published.day_results(results))
     pages["README.md"]["capacity"] = paragraph(
-        f"On the same machine, Stentor's [capacity](docs/benchmarks.md#capacity) is {rates['Stentor']:,} archived "
-        f"messages per second, or {rates['Stentor on PostgreSQL']:,} on PostgreSQL. That of ejabberd is "
-        f"{rates['ejabberd']:,}, and that of Prosody {rates['Prosody']:,}.")
+        "[Capacity](docs/benchmarks.md#capacity) is the highest rate of archived messages at which 99 % of them arrive "
+        f"within {capacity.P99_MILLISECONDS_MAX} ms, on the same cores as the clients and the database. Stentor's "
+        f"is {rates['Stentor']:,} per second, or {rates['Stentor on PostgreSQL']:,} on PostgreSQL. That of ejabberd is "
+        f"{rates['ejabberd']:,}. That of Prosody is {rates['Prosody on files']:,} with its default storage, which is "
+        f"not synced to the disk, and {rates['Prosody']:,} on PostgreSQL. Three members of Stentor reach "
+        f"{rates['Stentor, 3 members']:,}, and three nodes of ejabberd {rates['ejabberd, 3 nodes']:,}.")
     pages["docs/benchmarks.md"] |= {
         "machine": paragraph(
             f"The machine had {machine['cores']} cores ({machine['processor']}), {machine['memory'] / 2**30:.0f} GB of "
@@ -159,10 +164,14 @@ def write_day(root: Path, results: dict[str, Any]) -> list[str]:
     return save(root, updated(root, day_blocks(results)))
 
 
-def write(root: Path, results: dict[str, Any]) -> list[str]:
-    """Writes all files or none, and returns their names. The manual has no figures of earlier builds."""
-    results = results | {"capacity": {name: results["capacity"][name] for name in results["cpu"]}}
-    files = updated(root, blocks(results))
+def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
+    """Writes all files or none, and returns their names. The tables of servers have no columns of earlier builds."""
+    results = results | {table: {name: results[table][name] for name in published.column_names(table)}
+                         for table in published.TABLES}
+    pages = blocks(results)
+    if scale:
+        pages["docs/benchmarks.md"]["scale"] = figures.markdown(scale["rows"])
+    files = updated(root, pages)
     curves = {name: capacity.curve(column["points"]) for name, column in results["capacity"].items()}
     files["docs/benchmarks.svg"] = chart.logarithmic(
         "p99 latency in milliseconds, by offered messages per second", curves, capacity.P99_MILLISECONDS_MAX)
