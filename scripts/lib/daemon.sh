@@ -14,3 +14,8 @@ need_daemon() (
     fi
     need_program "$@"
 )
+
+# Installs promtool. Debian 12 has no package of that name: there it comes with the server.
+need_promtool() {
+    (need_program promtool promtool) 2>/dev/null || need_daemon promtool prometheus
+}
