@@ -10,7 +10,7 @@ from client import Client
 from day_servers import PUSH_DOMAIN, PUSH_SECRET, DayServer, folder_bytes, psql, replace_in_file
 from durable import EJABBERD_SETTINGS, PROSODY_ROOMS
 from history import History, random_id
-from peers import (
+from newest import (
     PeerEjabberd,
     PeerEjabberdCluster,
     PeerEjabberdNode,

@@ -20,7 +20,7 @@ from typing import Any
 import usage
 from clusters import StentorClusterKept, StentorMember
 from history import History
-from peers import database_beside
+from newest import database_beside
 from rows import faults
 from servers import DOMAIN, Stentor
 

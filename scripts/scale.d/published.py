@@ -24,7 +24,7 @@ import day_memory
 import day_sizes
 from day_peers import ProsodyDay, ProsodyFilesDay
 from day_servers import Site, StentorDay
-from peers import Peer
+from newest import Peer
 
 # Bytes do not depend on the state of the machine. So the peers' columns of these tables also hold for another build.
 BYTE_TABLES = ["disk", "memory"]
