@@ -50,6 +50,11 @@ class Postgres:
         self.process.wait(60)
 
 
+def database_beside(folder: Path) -> Postgres:
+    """A PostgreSQL for the server in that folder."""
+    return Postgres(folder.with_name(f"{folder.name}-postgres"))
+
+
 class EjabberdNode(Ejabberd):
     """One node of a cluster: as ejabberdctl starts it, but in a folder of its own."""
 
@@ -220,7 +225,7 @@ class StentorCluster(Server):
     def __init__(self, folder, certificate, key, options):
         super().__init__(folder, certificate, key, options)
         folder.chmod(0o755)
-        self.postgres = Postgres(folder.with_name(f"{folder.name}-postgres"))
+        self.postgres = database_beside(folder)
         store = self.postgres.stentor_store(folder)
         names, trust = "abc"[:MEMBERS], folder / "trust"
         command = [options.stentor, "cluster", "init", str(trust)]

@@ -7,17 +7,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from client import Client
+from clusters import database_beside
 from day_servers import PUSH_DOMAIN, PUSH_SECRET, DayServer, folder_bytes, psql, replace_in_file
 from durable import EJABBERD_SETTINGS, PROSODY_ROOMS
 from history import History, random_id
-from newest import (
-    PeerEjabberd,
-    PeerEjabberdCluster,
-    PeerEjabberdNode,
-    PeerProsody,
-    create_ejabberd_tables,
-    database_beside,
-)
+from newest import PeerEjabberd, PeerEjabberdCluster, PeerEjabberdNode, PeerProsody, create_ejabberd_tables
 from servers import DOMAIN, ITERATIONS, SALT, contacts, in_base64, stretched
 
 # The streams of sleeping phones are kept for as long as `stentor-load day` asks.

@@ -18,9 +18,8 @@ from pathlib import Path
 from typing import Any
 
 import usage
-from clusters import StentorClusterKept, StentorMember
+from clusters import StentorClusterKept, StentorMember, database_beside
 from history import History
-from newest import database_beside
 from rows import faults
 from servers import DOMAIN, Stentor
 

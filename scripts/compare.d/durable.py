@@ -5,8 +5,8 @@ import subprocess
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusters import Postgres, StentorClusterKept
-from newest import PeerEjabberdCluster, PeerProsody, create_ejabberd_tables, database_beside
+from clusters import Postgres, StentorClusterKept, database_beside
+from newest import PeerEjabberdCluster, PeerProsody, create_ejabberd_tables
 from servers import DOMAIN, Server
 
 # Stream management sends unacknowledged messages again when a session ends, and has no limit. See ejabberd.yml(5).

@@ -4,7 +4,6 @@ import contextlib
 import subprocess
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import debian_root
@@ -69,11 +68,6 @@ class PeerEjabberdCluster(Peer, EjabberdCluster):
             for node in self.nodes:
                 node.wait_until_started()
             yield
-
-
-def database_beside(folder: Path) -> Postgres:
-    """A PostgreSQL for the server in that folder."""
-    return Postgres(folder.with_name(f"{folder.name}-postgres"))
 
 
 def create_ejabberd_tables(postgres: Postgres) -> None:
