@@ -4,8 +4,8 @@
 //! Each arbiter has one [`SlotRouter`], and consults it before every event. A slot that this member has gained is
 //! *gathering* until all other members have handed over their sessions. Until then only attachments are admitted,
 //! because all other decisions depend on which sessions exist. A slot that is about to move is *quiescing*: no event is
-//! admitted until it has another owner. Before the first table, no slot has an owner. Events for a slot without an
-//! owner wait for the table that gives it one.
+//! admitted until it has another owner. Before the first table, no slot has an owner. Neither has a slot of a removed
+//! member, if nobody was there to take it. Events for a slot without an owner wait for the table that gives it one.
 
 use crate::arbiter::is_overtaken;
 use crate::limits::HELD_EVENTS_MAX;
@@ -117,7 +117,9 @@ impl SlotRouter {
     pub fn admit(&mut self, key: &EntityKey, event: EntityEvent) -> RouteDecision {
         let slot = key.slot();
         let owner = self.table.owner(slot);
-        match (owner.member, self.held.get(&slot).map(|held| held.reason)) {
+        // A single server is not in its table's list of members.
+        let member = owner.member.filter(|member| *member == self.me || self.table.member(*member).is_some());
+        match (member, self.held.get(&slot).map(|held| held.reason)) {
             (Some(member), _) if member != self.me => RouteDecision::Remote(member, owner.epoch, event),
             (Some(_), None) => RouteDecision::Local(owner.epoch, event),
             (Some(_), Some(HoldReason::Gathering)) if is_attachment_event(key, &event) => {

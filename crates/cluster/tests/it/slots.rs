@@ -80,6 +80,22 @@ fn events_for_unowned_slot_wait_for_its_owner() {
     }
 }
 
+/// The last member of a cluster has nobody to give its slots to. Its successor starts with a table that still names it.
+#[test]
+fn events_for_slot_of_removed_member_wait_for_the_next_owner() {
+    let mut table = RoutingTable::clone(&next(&initial_table(), OTHER));
+    let removal = RoutingTableChange {
+        base_version: table.version(),
+        removed: vec![OTHER],
+        ..RoutingTableChange::default()
+    };
+    table.apply(&removal).expect("made from this version");
+    let mut slot_router = SlotRouter::new(ME, Arc::new(table));
+    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+    let moved = slot_router.install(next(slot_router.table(), ME));
+    assert_eq!(numbers(&moved.released), [1]);
+}
+
 #[test]
 fn gathering_slot_accepts_only_session_ends() {
     let mut slot_router = SlotRouter::new(ME, initial_table());
