@@ -291,11 +291,13 @@ impl User {
                 return true;
             }
             PresenceType::Unavailable => self.on_ended_by_room(now, occupant_index, effects),
-            PresenceType::Error if occupant.is_joined && is_unreachable(stanza) => {
-                // The client may still be in the room after the outage.
+            PresenceType::Error
+                if occupant.is_joined && (is_unreachable(stanza) || stanza.is_temporary_error()) =>
+            {
+                // The client may still be in the room after the outage, or after a presence that was only declined.
                 occupant.ping_after(now, PING_RETRY_INTERVAL);
                 self.schedule_self_pings(now, effects);
-                return true;
+                return is_unreachable(stanza) || is_ours(stanza);
             }
             PresenceType::Error if is_ours(stanza) => {
                 self.on_occupant_lost(now, occupant_index, effects);

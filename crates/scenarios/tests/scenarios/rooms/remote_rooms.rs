@@ -202,6 +202,20 @@ fn logout_leaves_the_room_under_the_assigned_nickname() {
     }
 }
 
+/// This server declines presence while the entity of the room's domain moves. The room still has the client.
+#[test]
+fn logout_leaves_the_room_after_a_declined_presence() {
+    let (mut scenario, _) = entered();
+    joins(&mut scenario);
+    let error = error("resource-constraint").replace("cancel", "wait");
+    scenario.arrives(&format!("<presence type='error' from='{OCCUPANT_JID}' to='{A}'>{error}</presence>"));
+    scenario.assert_received(A, &["<presence …<resource-constraint …"]);
+    scenario.sent_to_remote();
+    scenario.closes(A);
+    let sent = scenario.sent_to_remote().concat();
+    assert!(sent.contains("type='unavailable'") && sent.contains(OCCUPANT_JID), "{sent}");
+}
+
 #[test]
 fn client_that_has_left_notices_nothing_of_an_outage() {
     let (mut scenario, link) = entered();
