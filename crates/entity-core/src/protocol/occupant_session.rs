@@ -21,8 +21,15 @@ pub enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
     /// In the presence that lets a client in: its first message follows this position. With `has_history`, the history
-    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it.
-    Welcome { session_id: u64, position: &'a str, has_history: bool, presence_position: Option<u64> },
+    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it. With `continues`, the client was in
+    /// the room already and gets no history. It keeps the position that it has, and so skips no message.
+    Welcome {
+        session_id: u64,
+        position: &'a str,
+        has_history: bool,
+        continues: bool,
+        presence_position: Option<u64>,
+    },
     /// In the subject that follows the history. It counts only at the position `after`, and moves the reader to `id`.
     /// It has no `id` if it responds to a request.
     HistoryEnd { after: &'a str, id: Option<&'a str> },
@@ -71,6 +78,7 @@ impl<'a> OccupantSignal<'a> {
                 session_id: session_id()?,
                 position: text("id")?,
                 has_history: has("history"),
+                continues: has("continues"),
                 presence_position: number("presence"),
             },
             "presence-position" => Self::PresencePosition(number("is")?),
@@ -110,12 +118,13 @@ impl<'a> OccupantSignal<'a> {
         let text = |text: &str| Some(text.to_owned());
         let element = match self {
             Self::Session(session_id) => element("stay", [("stay", number(session_id))]),
-            Self::Welcome { session_id, position, has_history, presence_position } => element(
+            Self::Welcome { session_id, position, has_history, continues, presence_position } => element(
                 "welcome",
                 [
                     ("stay", number(session_id)),
                     ("id", text(position)),
                     ("history", flag(has_history)),
+                    ("continues", flag(continues)),
                     ("presence", presence_position.and_then(number)),
                 ],
             ),

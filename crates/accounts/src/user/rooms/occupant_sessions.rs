@@ -371,9 +371,18 @@ impl User {
         let is_gone = stanza.presence_type() == PresenceType::Unavailable;
         let mut is_moved = false;
         match signal {
-            OccupantSignal::Welcome { session_id: id, position, has_history, presence_position } => {
+            OccupantSignal::Welcome {
+                session_id: id,
+                position,
+                has_history,
+                continues,
+                presence_position,
+            } => {
                 resource.set_presence_position(room, presence_position);
-                resource.set_room_cursor(room, Some(position));
+                // If the client is behind, the subject shows the gap, and the missed messages come as its history.
+                if !(continues && has_begun) {
+                    resource.set_room_cursor(room, Some(position));
+                }
                 resource.set_awaits_history(room, has_history);
                 if id == current && !is_leaving {
                     if status::codes(stanza).contains(&status::CREATED) {

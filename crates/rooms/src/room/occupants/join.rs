@@ -8,7 +8,7 @@ use super::xep_0421_occupant_ids::stamp;
 use crate::room::lifecycle::RoomCreator;
 use crate::room::lifecycle::RoomLifecycle;
 use crate::room::{AccessKind, AccessRequest, Room, RoomFact};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
 use stentor_entity_core::RoomCreators;
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::protocol::scripts::LoginClaims;
@@ -254,6 +254,7 @@ impl Room {
                     id: request.id(),
                     joining_client: Some(&client),
                     history_after: Some(history.after),
+                    continues: history.is_empty() && self.hosts.level >= FormatLevel::NEWEST,
                     ..PresenceDetails::default()
                 };
                 self.send_self_presence_to(

@@ -18,6 +18,12 @@ pub(super) struct JoinHistory {
     pub after: LogId,
 }
 
+impl JoinHistory {
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+}
+
 impl Room {
     /// Selects the history that a join request asks for.
     pub(super) fn select_history(&self, now: Now, client: &FullJid, request: &Stanza) -> JoinHistory {

@@ -33,6 +33,8 @@ pub(crate) struct PresenceDetails<'a> {
     pub joining_client: Option<&'a FullJid>,
     /// The position before the history that this client gets, if its account tracks the history.
     pub history_after: Option<LogId>,
+    /// True if this client was in the room already, and gets no history.
+    pub continues: bool,
 }
 
 impl Room {
@@ -145,6 +147,7 @@ impl Room {
                 session_id: client.session.id,
                 position: &self.ids.encode(details.history_after.unwrap_or(client.session.start)),
                 has_history: details.history_after.is_some(),
+                continues: details.continues,
                 presence_position: self.reported_presence_position(),
             }
             .add_to(&mut own);

@@ -207,6 +207,27 @@ fn messages_between_occupant_sessions_are_not_resent() {
     assert_eq!(texts(&mut scenario, B), ["after"]);
 }
 
+/// A client repeats its request if the response is slow. The account does so if the repeated request is declined.
+#[test]
+fn repeated_join_skips_no_message() {
+    for missed in [&[][..], &["2", "3"]] {
+        let mut scenario = new_scenario();
+        super::configures(&mut scenario, A, &[("muc#maxhistoryfetch", "0")]);
+        for body in missed {
+            sends_undelivered(&mut scenario, body);
+        }
+        scenario.sends(B, &join("bob"));
+        scenario.advance_time(5);
+        scenario.sends(A, &super::says("4"));
+        let got = scenario.take(B);
+        let messages = got.iter().filter(|got| got.contains("<body>") || got.contains("<subject"));
+        let expected =
+            missed.iter().map(|body| format!("<body>{body}<")).chain(["<subject".into(), "<body>4<".into()]);
+        assert_eq!(messages.clone().count(), missed.len() + 2, "{got:#?}");
+        assert!(messages.zip(expected).all(|(got, expected)| got.contains(&expected)), "{got:#?}");
+    }
+}
+
 #[test]
 fn history_is_not_resent_after_a_takeover() {
     let mut scenario = new_scenario();
