@@ -13,7 +13,7 @@ use stentor_cluster_tests::accounts::{self, PASSWORD};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::element::TestElement;
 use stentor_testkit::process::poll_until;
-use stentor_testkit::server::{self, DOMAIN, TestServer as _, TlsMode};
+use stentor_testkit::server::{self, DOMAIN, TestCluster, TestServer as _, TlsMode};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -333,5 +333,43 @@ fn readings_arrive_once_though_a_member_dies() -> Result {
     println!("all is published: {:.1} s", start.elapsed().as_secs_f64());
     all(&mut away, |subscriber| subscriber.listen(&context))?;
     println!("who was away has it: {:.1} s", start.elapsed().as_secs_f64());
+    Ok(())
+}
+
+/// The server ends the stream, so it cannot know whether the sensor has read the response.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn retry_after_a_shutdown_stores_one_item() -> Result {
+    let mut cluster = server::cluster(&["a"])?;
+    cluster.restore(&accounts::backup(2, 1)?)?;
+    let publish_all = |cluster: &TestCluster| {
+        let address = cluster.client_address("a", TlsMode::Direct);
+        let sensors = [("load0", false), ("load1", true)].map(|(user, is_resumable)| {
+            let mut client = TestClient::log_in(address, cluster.ca_file(), user, PASSWORD, "device")?;
+            if is_resumable {
+                client.enable_sm();
+            }
+            client.try_send(&request("create", &format!("<create node='{user}'/>")))?;
+            while response(&mut client, "create")?.is_none() {}
+            let reading = format!("<publish node='{user}'><item><t xmlns='urn:example'/></item></publish>");
+            client.try_send(&request("reading", &reading))?;
+            loop {
+                if let Some(result) = response(&mut client, "reading")? {
+                    assert_eq!(result.attribute("type"), Some("result"), "{result}");
+                    return Ok((client, result.to_string()));
+                }
+            }
+        });
+        sensors.into_iter().collect::<Result<(Vec<_>, Vec<_>)>>()
+    };
+    cluster.start(&["a"])?;
+    let (clients, first) = publish_all(&cluster)?;
+    cluster.signal("a", "TERM")?;
+    for mut client in clients {
+        client.read_until("<system-shutdown");
+    }
+    cluster.wait_for_exit("a")?;
+    cluster.start(&["a"])?;
+    assert_eq!(publish_all(&cluster)?.1, first, "the responses name the same items");
     Ok(())
 }

@@ -6,6 +6,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, HashSet};
 use stentor_engine::{
     Attachment, EntityEvent, EntityKey, FromSession, RoutingTable, SessionHandover, SessionKey, Slot,
+    StreamEnd,
 };
 
 /// The managed streams without a session. The slot's next owner learns of them in two ways:
@@ -37,9 +38,11 @@ pub enum SessionEndReason {
     Closed,
     /// The connection was lost.
     Lost,
-    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity, or the
-    /// stream of a client that had sent nothing has failed.
+    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity, or a
+    /// stream has failed that was silent or not resumable.
     ByServer,
+    /// Any other stream has failed. It cannot be resumed.
+    Failed,
 }
 
 /// A local session that ends.
@@ -79,8 +82,12 @@ impl DetachedStreams {
             self.record_ended(now, user.clone(), session, *stream);
         }
         let attachment = attachment.number();
-        let resumable = reason != SessionEndReason::Closed;
-        let events = attach.into_iter().chain([FromSession::Detached { attachment, resumable }]);
+        let end = match reason {
+            SessionEndReason::Lost | SessionEndReason::ByServer => StreamEnd::Lost,
+            SessionEndReason::Closed => StreamEnd::Closed,
+            SessionEndReason::Failed => StreamEnd::Failed,
+        };
+        let events = attach.into_iter().chain([FromSession::Detached { attachment, end }]);
         events.map(move |event| EntityEvent::Session(session, event))
     }
 
@@ -140,7 +147,7 @@ impl DetachedStreams {
 /// The events that notify a user's next owner of a stream without a session. They are the same as for a session that
 /// attaches and loses its connection at once.
 pub(crate) fn detached_stream_events(session: SessionKey, stream: SessionHandover) -> [EntityEvent; 2] {
-    let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
+    let lost = FromSession::Detached { attachment: stream.attachment, end: StreamEnd::Lost };
     [FromSession::Attach(Box::new(stream)), lost].map(|event| EntityEvent::Session(session, event))
 }
 

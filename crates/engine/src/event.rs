@@ -215,9 +215,20 @@ pub enum FromSession {
     Detached {
         /// The number of the attachment.
         attachment: u64,
-        /// True if the stream can be resumed, because the connection was lost and the stream was not closed.
-        resumable: bool,
+        /// How it has ended.
+        end: StreamEnd,
     },
+}
+
+/// How the stream of a session has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamEnd {
+    /// The connection was lost. A resumable stream waits for its client.
+    Lost,
+    /// The client closed the stream, and so needs no more responses.
+    Closed,
+    /// The server sent a stream error. The stream cannot be resumed, and its client may have missed anything.
+    Failed,
 }
 
 /// A message from a user to a session.

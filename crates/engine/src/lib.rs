@@ -44,8 +44,8 @@ pub use effects::{
 pub use entity::{Entity, Now, RetireReason};
 pub use event::{
     CommandReply, EntityCommand, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome,
-    ForwardedStanza, FromSession, InboundDelivery, RequestId, ResumedStream, SessionInfo, StreamId,
-    ToSession,
+    ForwardedStanza, FromSession, InboundDelivery, RequestId, ResumedStream, SessionInfo, StreamEnd,
+    StreamId, ToSession,
 };
 pub use gate::{GateError, MailboxGate};
 pub use handover::{

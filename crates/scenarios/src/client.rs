@@ -1,6 +1,8 @@
 //! A client of a scenario, with its session.
 
-use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamId, ToSession};
+use stentor_engine::{
+    AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamEnd, StreamId, ToSession,
+};
 
 /// A client's end of a stream.
 pub struct TestClient {
@@ -64,7 +66,7 @@ impl TestClient {
                     self.received.push("lost".to_owned());
                 }
                 let attachment = self.attached().number();
-                return attach.or(Some(FromSession::Detached { attachment, resumable: true }));
+                return attach.or(Some(FromSession::Detached { attachment, end: StreamEnd::Lost }));
             }
             ToSession::Attached { attachment, inbound } => {
                 self.attached().on_attached(attachment, inbound);

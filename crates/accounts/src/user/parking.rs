@@ -3,7 +3,7 @@
 
 use super::timer::UserTimer;
 use super::{Resource, User};
-use stentor_engine::{Effects, EntityEvent, FromSession, Now};
+use stentor_engine::{Effects, EntityEvent, FromSession, Now, StreamEnd};
 use stentor_entity_core::state::ParkedClient;
 use stentor_entity_core::timeouts::PRIVATE_MESSAGE;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
@@ -31,17 +31,16 @@ impl User {
         }
     }
 
-    /// Parks the end of this resource's stream, which cannot be resumed from now on. `resumable` is the flag of the
-    /// session's event, which tells a lost connection from a closed stream.
-    pub(super) fn park_end(&mut self, index: usize, resumable: bool) {
+    /// Parks the end of this resource's stream, which cannot be resumed from now on.
+    pub(super) fn park_end(&mut self, index: usize, end: StreamEnd) {
         let Some(resource) = self.resources.get_mut(index) else { return };
         if let Some(management) = &mut resource.management {
             management.is_resumable = false;
         }
         let Some(client) = resource.parked_client() else { return };
         resource.is_leaving |= !client.is_managed;
-        let end = FromSession::Detached { attachment: client.attachment, resumable };
-        self.parked.park_session_event(client, resource.jid.to_jid(), end);
+        let event = FromSession::Detached { attachment: client.attachment, end };
+        self.parked.park_session_event(client, resource.jid.to_jid(), event);
     }
 
     /// Returns the event, unless it waits behind an earlier one. The end of a stream waits too, since programs send a

@@ -268,7 +268,7 @@ pub(crate) fn rejection_for(
 mod tests {
     use super::{ArbiterBarrier, HandoverProgress, PendingAttachments, is_overtaken, rejection_for};
     use std::collections::BTreeSet;
-    use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
+    use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey, StreamEnd};
     use stentor_xmpp::Stanza;
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
         let is_answered = |event| rejection_for(EntityEvent::Session(session, event), |_| None).is_some();
         assert!(is_answered(FromSession::AckRequest { attachment: 1 }));
         assert!(!is_answered(FromSession::Aborted));
-        assert!(!is_answered(FromSession::Detached { attachment: 1, resumable: true }));
+        assert!(!is_answered(FromSession::Detached { attachment: 1, end: StreamEnd::Lost }));
     }
 
     #[test]

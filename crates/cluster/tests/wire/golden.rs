@@ -12,8 +12,8 @@ use stentor_cluster::wire::{
 use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
     ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
-    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamId, StreamManagementSnapshot,
-    ToSession, UnconfirmedStanza,
+    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
+    StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
     BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaCounter, StanzaError, StreamCondition, StreamError,
@@ -174,7 +174,7 @@ fn sessions() -> Vec<(&'static str, FramePayload)> {
         ("session: flushed", from(FromSession::Flushed { attachment, outbound: 11 })),
         ("session: attach", from(FromSession::Attach(Box::new(attach())))),
         ("session: gone", from(FromSession::Aborted)),
-        ("session: detached", from(FromSession::Detached { attachment, resumable: true })),
+        ("session: detached", from(FromSession::Detached { attachment, end: StreamEnd::Lost })),
         ("to session: bound", to(ToSession::Bound { attachment, jid: romeo() })),
         ("to session: bind refused", to(ToSession::BindRejected(StanzaCondition::Conflict.into()))),
         (

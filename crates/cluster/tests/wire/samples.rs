@@ -12,8 +12,8 @@ use stentor_cluster::wire::{EventSource, FramePayload, OutboundFanout, RelayFano
 use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
     ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
-    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamId, StreamManagementSnapshot,
-    ToSession, UnconfirmedStanza,
+    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
+    StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
     BareJid, FullJid, Jid, Stanza, StanzaCondition, StanzaCounter, StanzaError, StreamCondition, StreamError,
@@ -125,8 +125,10 @@ fn from_session() -> BoxedStrategy<FromSession> {
         (n(), n()).prop_map(|(attachment, outbound)| FromSession::Flushed { attachment, outbound }),
         attach().prop_map(|attach| FromSession::Attach(Box::new(attach))),
         LazyJust::new(|| FromSession::Aborted),
-        (n(), any::<bool>())
-            .prop_map(|(attachment, resumable)| FromSession::Detached { attachment, resumable }),
+        (n(), any::<bool>()).prop_map(|(attachment, is_lost)| FromSession::Detached {
+            attachment,
+            end: if is_lost { StreamEnd::Lost } else { StreamEnd::Closed }
+        }),
     ]
     .boxed()
 }

@@ -3,7 +3,7 @@
 
 use actix::{Actor, Context, Handler};
 use std::net::IpAddr;
-use stentor_engine::{EntityEvent, EntityKey, FromSession, SessionKey};
+use stentor_engine::{EntityEvent, EntityKey, FromSession, SessionKey, StreamEnd};
 use stentor_runtime::SessionMessage;
 use tokio::sync::mpsc::Sender;
 
@@ -48,7 +48,7 @@ impl DomainBinding {
     pub(super) fn unbind(&self, was_closed: bool) {
         let event = match was_closed {
             true => FromSession::Aborted,
-            false => FromSession::Detached { attachment: 0, resumable: true },
+            false => FromSession::Detached { attachment: 0, end: StreamEnd::Lost },
         };
         stentor_runtime::send(self.key.clone(), EntityEvent::Session(self.session, event));
         stentor_runtime::remove_session(self.session);

@@ -334,9 +334,12 @@ impl Session {
         if let Some(attachment) = self.attachment.take() {
             let reason = match reason {
                 _ if self.is_closing => SessionEndReason::Closed,
-                // The user takes a closed stream as proof that a silent client has read its messages. A stream error,
-                // such as that of a shutdown, proves nothing.
-                SessionEndReason::Closed if attachment.is_silent() => SessionEndReason::ByServer,
+                // The user takes a closed stream as proof that its client has read its messages and responses. A stream
+                // error, such as that of a shutdown, proves nothing.
+                SessionEndReason::Closed if attachment.is_silent() || attachment.stream().is_none() => {
+                    SessionEndReason::ByServer
+                }
+                SessionEndReason::Closed => SessionEndReason::Failed,
                 reason => reason,
             };
             if let (Some(session), Some(user)) = (self.key, &self.user) {

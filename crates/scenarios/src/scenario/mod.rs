@@ -27,7 +27,7 @@ use std::sync::Arc;
 use stentor_engine::{
     AbuseReport, AttachRequest, Attachment, CommandReply, DecodeError, EntityCommand, EntityEvent, EntityKey,
     Epoch, FromSession, MemberId, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult, RequestId,
-    SessionKey, Shell, ShellOutput, StreamId, ToSession, WriteBatch, WriteSet,
+    SessionKey, Shell, ShellOutput, StreamEnd, StreamId, ToSession, WriteBatch, WriteSet,
 };
 use stentor_entity_core::protocol::accounts::is_account_notice;
 use stentor_entity_core::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
@@ -290,18 +290,18 @@ impl Scenario {
 
     /// The client's connection is lost.
     pub fn loses_connection(&mut self, client: &str) {
-        self.detaches(client, true);
+        self.detaches(client, StreamEnd::Lost);
     }
 
     /// The client closes its stream.
     pub fn closes(&mut self, client: &str) {
-        self.detaches(client, false);
+        self.detaches(client, StreamEnd::Closed);
     }
 
-    fn detaches(&mut self, client: &str, resumable: bool) {
+    fn detaches(&mut self, client: &str, end: StreamEnd) {
         self.send_session_event(client, |attachment| FromSession::Detached {
             attachment: attachment.number(),
-            resumable,
+            end,
         });
         self.clients.get_mut(client).unwrap().attachment = None;
     }

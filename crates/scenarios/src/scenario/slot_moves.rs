@@ -3,7 +3,7 @@
 use super::{Scenario, key};
 use stentor_engine::{
     CommandReply, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, MemberId, RequestId,
-    RetireReason, SessionKey, TakeoverState, ToSession,
+    RetireReason, SessionKey, StreamEnd, TakeoverState, ToSession,
 };
 
 impl Scenario {
@@ -104,7 +104,7 @@ impl Scenario {
         let waiting = streams.into_iter().filter(|(session, _)| session.is_none());
         for (serial, (_, stream)) in (1_000..).zip(waiting) {
             let session = SessionKey { member: MemberId(1), arbiter: 0, serial };
-            let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
+            let lost = FromSession::Detached { attachment: stream.attachment, end: StreamEnd::Lost };
             self.dispatch(key(jid), EntityEvent::Session(session, FromSession::Attach(Box::new(stream))));
             self.dispatch(key(jid), EntityEvent::Session(session, lost));
         }

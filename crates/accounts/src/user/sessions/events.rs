@@ -9,7 +9,8 @@ use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use core::net::IpAddr;
 use stentor_engine::{
-    Effects, FromSession, InjectedBugs, MemberId, Now, ResumedStream, SessionKey, StreamId, ToSession,
+    Effects, FromSession, InjectedBugs, MemberId, Now, ResumedStream, SessionKey, StreamEnd, StreamId,
+    ToSession,
 };
 use stentor_entity_core::account_model::collection::STREAMS;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaCounter, StreamCondition, StreamError, UnackedQueue};
@@ -65,14 +66,14 @@ impl User {
                 }
                 self.continue_catch_up(index, effects);
             }
-            FromSession::Aborted => self.on_detached(now, session, true, effects),
+            FromSession::Aborted => self.on_detached(now, session, StreamEnd::Lost, effects),
             // The number does not matter: the session may have a new one that it does not know yet.
-            FromSession::Detached { resumable, .. } => {
-                let ending = self.ending_resource(session, resumable);
+            FromSession::Detached { end, .. } => {
+                let ending = self.ending_resource(session, end);
                 let is_parked =
-                    ending.is_some_and(|index| self.park_end_behind_messages(now, index, resumable, effects));
+                    ending.is_some_and(|index| self.park_end_behind_messages(now, index, end, effects));
                 if !is_parked {
-                    self.on_detached(now, session, resumable, effects);
+                    self.on_detached(now, session, end, effects);
                 }
             }
         }
@@ -95,10 +96,10 @@ impl User {
     }
 
     /// The resource of a session that detaches, unless it will wait to be resumed.
-    fn ending_resource(&self, session: SessionKey, resumable: bool) -> Option<usize> {
+    fn ending_resource(&self, session: SessionKey, end: StreamEnd) -> Option<usize> {
         self.resources.iter().position(|resource| {
             let is_resumable = resource.management.as_ref().is_some_and(|management| management.is_resumable);
-            resource.session == Some(session) && !(resumable && is_resumable)
+            resource.session == Some(session) && !(end == StreamEnd::Lost && is_resumable)
         })
     }
 
@@ -295,19 +296,20 @@ impl User {
         }
     }
 
-    /// The connection is lost, or the stream was closed.
+    /// The stream of a session has ended.
     pub(crate) fn on_detached(
         &mut self,
         now: Now,
         session: SessionKey,
-        resumable: bool,
+        end: StreamEnd,
         effects: &mut Effects,
     ) {
         self.unknown_sessions.retain(|unknown| *unknown != session);
         let index = self.resources.iter().position(|resource| resource.session == Some(session));
         let Some(index) = index else { return };
-        self.emit(now, AccountFact::ClientDetached { client: index, is_closed: !resumable }, effects);
-        if !resumable
+        let is_closed = end == StreamEnd::Closed;
+        self.emit(now, AccountFact::ClientDetached { client: index, is_closed }, effects);
+        if is_closed
             && self
                 .resources
                 .get(index)
@@ -318,7 +320,7 @@ impl User {
         }
         let Some(resource) = self.resources.get_mut(index) else { return };
         match &resource.management {
-            Some(management) if resumable && management.is_resumable => {
+            Some(management) if end == StreamEnd::Lost && management.is_resumable => {
                 resource.session = None;
                 self.await_resumption(now, index, now.unix, effects);
                 self.share_stranded(StrandedScope::ToAccount, effects);
@@ -340,7 +342,7 @@ impl User {
         let sessions = self.resources.iter().filter_map(|resource| resource.session);
         let gone: Vec<SessionKey> = sessions.filter(|session| session.member == member).collect();
         for session in gone {
-            self.on_detached(now, session, true, effects);
+            self.on_detached(now, session, StreamEnd::Lost, effects);
         }
         let is_recent = |at: u64| now.monotonic < at.saturating_add(RECENT_HANDOVER_WINDOW);
         if was_previous_owner && self.handover_at.is_some_and(is_recent) {

@@ -7,7 +7,7 @@
 use super::{InFlightEnd, InFlightStanza, StreamWait};
 use crate::user::User;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, Now};
+use stentor_engine::{Effects, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, Now, StreamEnd};
 use stentor_entity_core::delivery::ReliableDelivery;
 use stentor_entity_core::footprint::{Access, Footprint, Scope};
 use stentor_entity_core::timeouts;
@@ -46,7 +46,7 @@ impl User {
         &mut self,
         now: Now,
         index: usize,
-        resumable: bool,
+        end: StreamEnd,
         effects: &mut Effects,
     ) -> bool {
         self.track_room_messages(now, index, None);
@@ -58,7 +58,7 @@ impl User {
         } else {
             return false;
         });
-        self.park_end(index, resumable);
+        self.park_end(index, end);
         self.set_order_timer(now, effects);
         true
     }

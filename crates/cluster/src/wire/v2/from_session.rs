@@ -5,7 +5,7 @@ use super::super::codec::{FrameReader, FrameWriter};
 use super::address::{self, WireIpAddress};
 use super::{get_stanza, handover, put_stanza};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FromSession, SessionKey, StreamId};
+use stentor_engine::{FromSession, SessionKey, StreamEnd, StreamId};
 use stentor_xmpp::StanzaCounter;
 
 const BIND: u8 = 1;
@@ -125,8 +125,9 @@ pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut Frame
         }
         FromSession::Attach(attach) => handover::put_attach(attach, writer),
         FromSession::Aborted => {}
-        FromSession::Detached { attachment, resumable } => {
-            writer.put(&WireDetach { attachment: *attachment, resumable: *resumable });
+        // This version of the wire reports a failed stream as closed. A shutdown fails only streams whose users are here.
+        FromSession::Detached { attachment, end } => {
+            writer.put(&WireDetach { attachment: *attachment, resumable: *end == StreamEnd::Lost });
         }
     }
 }
@@ -187,7 +188,10 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSessi
         ABORTED => FromSession::Aborted,
         DETACHED => {
             let WireDetach { attachment, resumable } = reader.get()?;
-            FromSession::Detached { attachment, resumable }
+            FromSession::Detached {
+                attachment,
+                end: if resumable { StreamEnd::Lost } else { StreamEnd::Closed },
+            }
         }
         _ => return Err(WireError::Malformed("nothing that a session says")),
     };

@@ -1,7 +1,7 @@
 //! Users who have contacts at a domain that became unreachable. They exchange presence again once it is reachable.
 
 use super::scenario::RemoteScenario;
-use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey};
+use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey, StreamEnd};
 
 /// A scenario in which Juliet is online, and the remote server knows it. The nurse was online.
 fn with_online_watcher() -> RemoteScenario {
@@ -72,7 +72,7 @@ fn lost_domain_is_remembered_after_a_move() {
 fn loss_of_an_offered_stream_is_noticed() {
     for (session_end, expected) in [
         (FromSession::Aborted, None),
-        (FromSession::Detached { attachment: 0, resumable: true }, Some("connect capulet.example")),
+        (FromSession::Detached { attachment: 0, end: StreamEnd::Lost }, Some("connect capulet.example")),
     ] {
         let mut scenario = RemoteScenario::new();
         let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };

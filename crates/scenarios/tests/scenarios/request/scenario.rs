@@ -9,8 +9,8 @@ use std::sync::Arc;
 use stentor_accounts::User;
 use stentor_engine::{
     EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, FromSession, MemberId, Now,
-    OutgoingEffect, QueryResult, RequestId, SessionKey, Shell, ShellOutput, StoreQuery, StoreWrite, StreamId,
-    ToSession, WriteBatch,
+    OutgoingEffect, QueryResult, RequestId, SessionKey, Shell, ShellOutput, StoreQuery, StoreWrite,
+    StreamEnd, StreamId, ToSession, WriteBatch,
 };
 use stentor_entities::KINDS;
 use stentor_entity_core::protocol::accounts::is_account_notice;
@@ -326,7 +326,7 @@ fn initial_store(domain: &str, has_history: bool) -> MemoryStore {
             d,
             &format!("<presence type='subscribe' to='{alice}'><status>&lt;</status></presence>"),
         );
-        scenario.sends_event(a, FromSession::Detached { attachment: 1, resumable: false });
+        scenario.sends_event(a, FromSession::Detached { attachment: 1, end: StreamEnd::Closed });
         scenario
             .sends_xml(b, &format!("<message type='chat' to='{alice}' id='waits'><body>x</body></message>"));
     }

@@ -1,6 +1,6 @@
 //! RFC 6120 10.1: stanzas that a client sends together have the same results as if it had waited for each response.
 
-use stentor_engine::{EntityEvent, EntityKey, FromSession};
+use stentor_engine::{EntityEvent, EntityKey, FromSession, StreamEnd};
 use stentor_scenarios::{Scenario, bare, key};
 
 const ANN: &str = "ann@a.example/phone";
@@ -197,7 +197,7 @@ fn stanzas_behind_a_creation_survive_the_end_of_the_stream() {
         ANN,
         &[pubsub("set", SERVICE, "<create node='n'/>"), pubsub("set", SERVICE, PUBLISH), chat],
     );
-    let closed = FromSession::Detached { attachment: 0, resumable: false };
+    let closed = FromSession::Detached { attachment: 0, end: StreamEnd::Closed };
     scenario.dispatch(key(ANN), EntityEvent::Session(session, closed));
     for (node, event) in scenario.delayed.take().unwrap() {
         scenario.dispatch(node, event);

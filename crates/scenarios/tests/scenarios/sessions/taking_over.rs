@@ -1,7 +1,7 @@
 //! A member dies, and another takes over. When the new owner loads a user, it does not know which sessions are
 //! attached.
 
-use stentor_engine::{EntityEvent, FromSession, SessionKey};
+use stentor_engine::{EntityEvent, FromSession, SessionKey, StreamEnd};
 use stentor_scenarios::{Scenario, key};
 
 const A: &str = "alice@a.example/x";
@@ -147,7 +147,7 @@ fn stream_handed_over_twice_counts_once() {
         }
         for (session, attach) in handovers {
             let FromSession::Attach(stream) = &attach else { panic!("{attach:?}") };
-            let lost = FromSession::Detached { attachment: stream.attachment, resumable: true };
+            let lost = FromSession::Detached { attachment: stream.attachment, end: StreamEnd::Lost };
             scenario.dispatch(key(ALICE), EntityEvent::Session(session, attach));
             scenario.dispatch(key(ALICE), EntityEvent::Session(session, lost));
         }
