@@ -157,8 +157,11 @@ fn has_position(
 /// Returns whether the message was refused, and may have been accepted when a server retransmitted it. That copy
 /// follows the messages that were accepted in between.
 pub(super) fn is_second_copy(history: &RunHistory, message: &TrackedMessage, end: HostingSite) -> bool {
-    !matches!(message.to, MessageDestination::Chat(_))
-        && message.errors.last().is_some_and(|error| may_duplicate(history, message, end, error.at))
+    let Some(error) = message.errors.last() else { return false };
+    // Either copy may be the refused one. A carbon at the sender's own server says nothing about that.
+    let delivery = message.arrivals.iter().find(|arrival| !arrival.is_carbon);
+    let until = delivery.map_or(error.at, |arrival| arrival.at.max(error.at));
+    !matches!(message.to, MessageDestination::Chat(_)) && may_duplicate(history, message, end, until)
 }
 
 /// Returns whether a room's message arrived with two archive ids. It then has no single position, and an occupant may

@@ -63,3 +63,23 @@ fn servers_may_retransmit_after_a_fault_or_reconnection() {
         }
     }
 }
+
+/// The error arrives, but the acknowledgement of the other server's stream does not.
+#[test]
+fn refused_message_may_be_accepted_after_a_later_reconnection() {
+    for (reconnection, expected) in [(25, &[][..]), (35, &[InvariantCheck::DeliveredAndRefused])] {
+        check(expected, |history| {
+            kill(history);
+            history.reconnections = Some(vec![reconnection]);
+            let to = MessageDestination::Occupant { room: 0, device: BOB_LAPTOP };
+            let number = history.record_sent(REMOTE_LAPTOP, to, 10);
+            let condition = "item-not-found".to_owned();
+            history.messages[number].errors.push(MessageRejection {
+                at: 20,
+                stream: Some(REMOTE_LAPTOP),
+                condition,
+            });
+            arrive(history, number, BOB_LAPTOP);
+        });
+    }
+}
