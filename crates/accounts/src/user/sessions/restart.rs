@@ -6,7 +6,8 @@ use crate::user::User;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId, StreamManagementSnapshot,
+    Effects, FormatLevel, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId,
+    StreamManagementSnapshot,
 };
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::state::stored;
@@ -34,6 +35,9 @@ struct SuspendedStream {
     acknowledged: u32,
     /// Stanzas that the client has not acknowledged, each with its log entry, if it has one.
     unacknowledged: Vec<(String, Option<u64>)>,
+    /// See [`Resource::unread`]. From format level 6 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unread: Vec<u64>,
 }
 
 impl User {
@@ -44,7 +48,9 @@ impl User {
         }
         for index in 0..self.resources.len() {
             self.persist_handled(now, index, effects);
-            let Some((stream, record)) = self.resources.get(index).and_then(|r| suspended(now, r)) else {
+            let Some((stream, record)) =
+                self.resources.get(index).and_then(|r| suspended(now, r, self.hosts.level))
+            else {
                 continue;
             };
             effects.put(SUSPENDED, stream.to_string(), stored::encode(&record));
@@ -100,14 +106,19 @@ impl User {
             copies.map(|(stanza, entry)| OutboundCopy { stanza: stanza.into(), entry: entry.map(LogId) });
         management.queue = self.restore_queue(now, StanzaCounter(suspended.acknowledged), copies.collect());
         resource.management = Some(Box::new(management));
+        resource.is_silent = !suspended.unread.is_empty();
+        let index = self.resources.len();
         self.resources.push(resource);
+        for id in suspended.unread {
+            self.restore_received(index, LogId(id));
+        }
         self.restore_remote_occupants(now, true, effects);
-        self.await_resumption(now, self.resources.len() - 1, suspended.at, effects);
+        self.await_resumption(now, index, suspended.at, effects);
     }
 }
 
 /// `None` if the stream cannot be resumed.
-fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream)> {
+fn suspended(now: Now, resource: &Resource, level: FormatLevel) -> Option<(StreamId, SuspendedStream)> {
     let ResourceSnapshot { since, presence, is_interested, directed, management, log_position, properties } =
         resource.snapshot();
     let StreamManagementSnapshot { stream, max, unmanaged, .. } =
@@ -115,6 +126,7 @@ fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream
     let queue = &resource.management.as_ref()?.queue;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let copies = queue.iter().map(super::unacknowledged::UnackedStanza::copy);
+    let unread = if level >= FormatLevel::NEWEST { &resource.unread[..] } else { &[] };
     let suspended = SuspendedStream {
         v: 1,
         at: now.unix,
@@ -130,6 +142,7 @@ fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream
         switches: properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         acknowledged: queue.acknowledged().0,
         unacknowledged: copies.map(|copy| (text(&copy.stanza), copy.entry.map(|id| id.0))).collect(),
+        unread: unread.iter().map(|id| id.0).collect(),
     };
     Some((stream, suspended))
 }

@@ -38,6 +38,9 @@ impl Resource {
         delivered: impl FnOnce() -> Vec<LogId>,
     ) -> Option<(Option<SessionKey>, SessionHandover)> {
         let management = self.management.as_ref().filter(|m| m.is_resumable || self.session.is_some())?;
+        let mut delivered = delivered();
+        delivered.extend(self.unread.iter());
+        delivered.sort_unstable();
         let handover = SessionHandover {
             attachment: self.attachment,
             jid: self.jid.clone(),
@@ -47,7 +50,7 @@ impl Resource {
             unconfirmed: Vec::new(),
             acknowledged: management.queue.acknowledged(),
             unacknowledged: management.queue.iter().map(UnackedStanza::copy).collect(),
-            delivered: delivered(),
+            delivered,
         };
         Some((self.session, handover))
     }

@@ -131,6 +131,38 @@ fn silent_connection_loses_no_message_when_its_account_moves() {
     }
 }
 
+/// The login is so slow that a message precedes `<enabled/>`. The stream then has no session when its user is replaced.
+#[test]
+fn message_before_stream_management_is_not_repeated_on_resumption() {
+    for is_clustered in [true, false] {
+        for resumes in [true, false] {
+            let mut scenario =
+                if is_clustered { Scenario::clustered(&[BOB]) } else { Scenario::online(&[BOB]) };
+            scenario.account("alice@a.example");
+            scenario.connects(ALICE);
+            writes(&mut scenario, ALICE, "m");
+            scenario.advance_time(3);
+            assert_eq!(got(&mut scenario, ALICE), ["m"]);
+            scenario.enables_sm(ALICE, true);
+            scenario.loses_connection(ALICE);
+            scenario.advance_time(1);
+            if is_clustered {
+                scenario.hands_over(ALICE);
+                scenario.gathered(ALICE);
+            } else {
+                scenario.restarts_as_planned();
+            }
+            if resumes {
+                scenario.resumes(ALICE, 0);
+            } else {
+                scenario.connects(ALICE);
+            }
+            scenario.sends(ALICE, "<presence/>");
+            assert_eq!(got(&mut scenario, ALICE).len(), usize::from(!resumes), "{is_clustered} {resumes}");
+        }
+    }
+}
+
 /// With Bind 2, a client gets carbon copies before it has sent anything. They include those of offline messages.
 #[test]
 fn carbon_copy_to_a_silent_connection_loses_no_message_when_its_account_moves() {
