@@ -13,6 +13,9 @@ const WINDOW_INTERVALS: u32 = 16;
 /// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
 /// saves about a fifth of the commits.
 const STEADY_SETS: usize = 12;
+/// The most by which an interval exceeds two commit times. Larger batches have slower commits, so a plain multiple of
+/// the commit time would feed on itself.
+const EXTRA_WAIT_MAX: Duration = Duration::from_millis(4);
 /// The number of consecutive waits whose second half brought no set, after which waiting is suspended. Most waits are
 /// like that when the traffic is barely steady.
 const EMPTY_WAITS_MAX: u32 = 16;
@@ -57,7 +60,8 @@ impl GroupCommitPolicy {
     fn interval(&self, commit: Duration) -> Option<Duration> {
         let BatchLimits { busy_sets, interval_commits, interval_max, .. } = self.batching;
         let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length().mul_f64(busy_sets);
-        let by_load = is_busy.then(|| (commit * interval_commits).min(interval_max));
+        let longest = interval_max.min(commit * 2 + EXTRA_WAIT_MAX);
+        let by_load = is_busy.then(|| longest.min(commit * interval_commits));
         if self.window.2 >= STEADY_SETS { self.fixed.or(by_load) } else { None }
     }
 
@@ -198,6 +202,18 @@ mod tests {
         assert_eq!(run(None, own(2_400)).2, 0);
         let (batches, sets, _) = run_with(BatchLimits::for_member(), None, own(2_400));
         assert!(batches * 3 < sets, "{batches} commits for {sets} sets");
+    }
+
+    #[test]
+    fn slow_commits_add_little_to_the_interval_of_a_member() {
+        let start = Instant::now();
+        let mut policy = GroupCommitPolicy::new(None, BatchLimits::for_member(), start);
+        policy.record_sets(100, start);
+        policy.record_sets(0, start + policy.window_length());
+        for (commit, interval) in [(1, 5), (2, 8), (3, 10), (10, 15)] {
+            let [commit, interval] = [commit, interval].map(Duration::from_millis);
+            assert_eq!(policy.interval(commit), Some(interval), "{commit:?}");
+        }
     }
 
     fn blend(number: u64) -> u64 {
