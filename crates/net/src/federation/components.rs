@@ -83,7 +83,11 @@ impl ComponentAcceptor {
         let mut output = Vec::new();
         let handshake =
             timeout(NEGOTIATION_TIMEOUT, run_handshake(&mut peer_socket, &mut stream, &mut output)).await;
-        if let Ok(Some((domains, input))) = handshake {
+        let handshake = handshake.unwrap_or(Err(HandshakeError::Unfinished));
+        if let Err(error) = &handshake {
+            error.log(address);
+        }
+        if let Ok((domains, input)) = handshake {
             if let Some(domain) = domains.first() {
                 auth_guard.record_success(domain, Instant::now());
                 tracing::info!(component = %domain, %address, "a component connected");
@@ -116,11 +120,35 @@ impl ComponentAcceptor {
             };
             link.run(&mut peer_socket, input, messages).await;
         } else {
-            tracing::info!(%address, "refused a component: its name or secret does not match components.secrets");
             let _ = peer_socket.write(&mut output).await;
         }
         peer_socket.shut_down().await;
         drop(guard);
+    }
+}
+
+/// Why a connection has not proved a component's domain.
+enum HandshakeError {
+    /// It was closed or stayed silent, like that of a health check.
+    Unfinished,
+    Failed(StreamCondition),
+}
+
+impl HandshakeError {
+    fn log(&self, address: IpAddr) {
+        match self {
+            Self::Unfinished => {
+                tracing::debug!(%address, "a connection to the component port ended without a handshake");
+            }
+            Self::Failed(StreamCondition::HostUnknown | StreamCondition::NotAuthorized) => tracing::info!(
+                %address, "refused a component: its name or secret does not match components.secrets"
+            ),
+            Self::Failed(condition) => tracing::info!(
+                %address, condition = condition.name(),
+                "refused a connection: its stream is not that of a component; check that it uses the right \
+                 port, and TLS only if that port does"
+            ),
+        }
     }
 }
 
@@ -130,18 +158,29 @@ async fn run_handshake(
     peer_socket: &mut PeerSocket,
     stream: &mut ComponentStream,
     output: &mut Vec<u8>,
-) -> Option<(Vec<BareJid>, Vec<u8>)> {
+) -> Result<(Vec<BareJid>, Vec<u8>), HandshakeError> {
     let mut buffer = vec![0; 4 * 1024];
     loop {
-        let read = peer_socket.read(&mut buffer).await.ok().filter(|read| *read > 0)?;
+        let Ok(read @ 1..) = peer_socket.read(&mut buffer).await else {
+            return Err(HandshakeError::Unfinished);
+        };
         let mut input = buffer.get(..read).unwrap_or_default();
         match stream.receive(&mut input, output) {
-            PeerStreamProgress::More => peer_socket.write(output).await.ok()?,
+            PeerStreamProgress::More => {
+                peer_socket.write(output).await.map_err(|_| HandshakeError::Unfinished)?
+            }
             PeerStreamProgress::Action(ComponentAction::Authenticated(domains)) => {
                 let domains = domains.iter().map(|domain| BareJid::new(None, domain).ok());
-                return Some((domains.collect::<Option<_>>()?, input.to_vec()));
+                let domains: Option<_> = domains.collect();
+                let domains = domains.ok_or(HandshakeError::Failed(StreamCondition::HostUnknown))?;
+                return Ok((domains, input.to_vec()));
             }
-            PeerStreamProgress::Action(_) | PeerStreamProgress::Ended => return None,
+            PeerStreamProgress::Action(ComponentAction::Failed(error)) => {
+                return Err(HandshakeError::Failed(error.condition));
+            }
+            PeerStreamProgress::Action(_) | PeerStreamProgress::Ended => {
+                return Err(HandshakeError::Unfinished);
+            }
         }
     }
 }

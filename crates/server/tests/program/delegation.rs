@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -127,4 +127,31 @@ fn second_connection_takes_over_from_the_first() {
     second.read_to("id='here'");
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+#[test]
+fn log_tells_a_silent_connection_from_a_wrong_name() {
+    let folder = initialised();
+    let secret = folder.path().join("component.secret");
+    fs::write(&secret, "secret\n").expect("written");
+    let mut command = stentor(folder.path(), &["serve"]);
+    command.env("STENTOR__COMPONENTS__LISTEN", r#"["127.0.0.1:0"]"#);
+    command.env("STENTOR__COMPONENTS__SECRETS", format!("{{ 'bot.example.org' = {secret:?} }}"));
+    let mut server = ServerProcess::spawn(&mut command);
+    let listening = server.wait_for("listening");
+    let address = listening["address"].as_str().expect("an address");
+
+    let header = "<stream:stream to='other.example.org' xmlns='jabber:component:accept' \
+                  xmlns:stream='http://etherx.jabber.org/streams'>";
+    for input in ["", "GET / HTTP/1.1\r\n\r\n<>", header] {
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        stream.write_all(input.as_bytes()).expect("sent");
+        stream.shutdown(Shutdown::Write).expect("shut down");
+        stream.read_to_end(&mut Vec::new()).expect("the server closes the connection");
+    }
+    server.signal(Signal::TERM);
+    server.wait_for("stopped");
+    let log = server.log().concat();
+    assert_eq!(log.matches("its name or secret does not match").count(), 1, "{log}");
+    assert_eq!(log.matches("is not that of a component").count(), 1, "{log}");
 }
