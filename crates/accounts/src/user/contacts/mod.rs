@@ -1,5 +1,6 @@
 //! Contacts: the roster, subscriptions, presence and blocking.
 
+mod approvals;
 mod online;
 mod presence_resync;
 mod rfc_6121_presence;
@@ -13,6 +14,7 @@ mod xep_0012_last_activity;
 mod xep_0191_blocking;
 mod xep_0379_preauth;
 
+pub(crate) use approvals::SupersededApprovals;
 pub(crate) use online::OnlineRecords;
 pub(crate) use presence_resync::{
     PendingPresenceResync, RECENT_HANDOVER_WINDOW, RecentUnavailable, without_directed_marker,

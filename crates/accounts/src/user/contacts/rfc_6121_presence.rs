@@ -326,9 +326,6 @@ impl User {
             _ => self.on_remote_leave(now, index, Some(&to), effects),
         }
         let is_subscribed = self.sees_presence(&to);
-        if is_subscribed {
-            self.supersede_approvals(index, &to);
-        }
         let is_served = self.hosts.resolve(&to) != RouteTarget::Unroutable;
         let Some(resource) = self.resources.get_mut(index) else { return };
         if stanza.presence_type() == PresenceType::Unavailable {
@@ -353,6 +350,9 @@ impl User {
             }
         }
         self.mark_directed(&mut stanza);
+        if is_subscribed {
+            self.supersede_approvals(index, &stanza, effects);
+        }
         self.tag_occupant_session(now, index, &mut stanza, effects);
         self.relay_or_reject(index, stanza, effects);
     }

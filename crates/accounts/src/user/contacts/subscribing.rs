@@ -236,8 +236,9 @@ impl User {
                 self.record_online(now, index, false, effects);
             }
             for presence in self.resources.iter().filter_map(|resource| resource.presence.as_ref()) {
-                if !presence.superseded_approvals.contains(&id) {
-                    self.send_copy(&presence.stanza, to.to_bare().to_jid(), effects);
+                let general = presence.stanza.clone().with_to(to.to_bare().to_jid());
+                for stanza in presence.superseded_approvals.presence_after(id, general) {
+                    self.route(stanza, effects);
                 }
             }
             self.emit(now, AccountFact::Approved(&to.to_bare()), effects);
@@ -246,18 +247,18 @@ impl User {
 
     /// Keeps the presence that follows an unconfirmed approval from replacing the directed presence that the resource at
     /// `index` now sends to that contact.
-    pub(super) fn supersede_approvals(&mut self, index: usize, contact: &Jid) {
+    pub(super) fn supersede_approvals(&mut self, index: usize, directed: &Stanza, effects: &mut Effects) {
         let Some(presence) = self.resources.get_mut(index).and_then(|resource| resource.presence.as_mut())
         else {
             return;
         };
-        let approvals = self.delivery.outbox_entries().filter(|entry| is_approval(entry.stanza));
-        presence.superseded_approvals = approvals
-            .filter(|entry| {
-                entry.stanza.to() == Some(contact) || presence.superseded_approvals.contains(&entry.id)
-            })
-            .map(|entry| entry.id)
-            .collect();
+        let superseded = &mut presence.superseded_approvals;
+        superseded.retain(|id| self.delivery.outbox_entry(id).is_some());
+        for entry in self.delivery.outbox_entries().filter(|entry| is_approval(entry.stanza)) {
+            if entry.stanza.to().map(Jid::bare) == directed.to().map(Jid::bare) {
+                superseded.record(entry.id, directed, effects);
+            }
+        }
     }
 
     /// Shows open requests to a resource that becomes available (3.1.3).

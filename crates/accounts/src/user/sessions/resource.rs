@@ -1,6 +1,7 @@
 //! A resource: one client of the user, connected or waiting to resume its stream.
 
 use super::unacknowledged::{StanzaSource, UnackedStanza};
+use crate::user::contacts::SupersededApprovals;
 use crate::user::messages::MissedCarbons;
 use crate::user::stream_order::InFlightStanzas;
 use bytes::Bytes;
@@ -129,8 +130,7 @@ pub(crate) struct AvailablePresence {
     pub priority: i8,
     /// When the client sent it, in milliseconds since 1970 UTC. `None` if the presence was restored from a snapshot.
     pub sent_at: Option<u64>,
-    /// The approvals in the outbox that this presence must not follow, because their contacts have newer, directed presence.
-    pub superseded_approvals: BTreeSet<LogId>,
+    pub superseded_approvals: SupersededApprovals,
 }
 
 impl AvailablePresence {
@@ -140,7 +140,7 @@ impl AvailablePresence {
             None => 0,
             Some(priority) => priority.trim().parse().ok()?,
         };
-        Some(Self { stanza, priority, sent_at: None, superseded_approvals: BTreeSet::new() })
+        Some(Self { stanza, priority, sent_at: None, superseded_approvals: SupersededApprovals::default() })
     }
 }
 

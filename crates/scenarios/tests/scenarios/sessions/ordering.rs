@@ -346,12 +346,14 @@ fn unavailable_presence_waits_for_a_query_of_a_rooms_archive() {
 #[test]
 fn presence_of_an_approval_does_not_replace_later_directed_presence() {
     let laptop = "ann@a.example/laptop";
-    for (sender, other) in [(ANN, laptop), (laptop, ANN)] {
+    for (sender, other, to) in
+        [(ANN, laptop, "bob@a.example"), (laptop, ANN, "bob@a.example"), (ANN, laptop, BOB)]
+    {
         let mut scenario = Scenario::online(&[ANN, laptop, BOB]);
         scenario.sends(BOB, "<presence type='subscribe' to='ann@a.example'/>");
         scenario.begins_race();
         scenario.sends(ANN, "<presence type='subscribed' to='bob@a.example'/>");
-        scenario.sends(sender, "<presence to='bob@a.example' type='unavailable'/>");
+        scenario.sends(sender, &format!("<presence to='{to}' type='unavailable'/>"));
         scenario.ends_race();
         let received = scenario.take(BOB);
         let last_of = |client: &str| received.iter().rfind(|stanza| stanza.contains(client)).unwrap();
