@@ -24,11 +24,13 @@ pub(crate) struct ReceivedStanza<'a> {
     pub is_reliable: bool,
     /// The real address of the person for whom a room or a node of this server has sent the stanza.
     pub author: Option<&'a Jid>,
+    /// True if only the account's own blocklist can keep the stanza out.
+    pub passes_boundaries: bool,
 }
 
 impl<'a> ReceivedStanza<'a> {
     pub(crate) fn new(now: Now, stanza: &'a Stanza, is_reliable: bool) -> Self {
-        Self { now, stanza, is_reliable, author: None }
+        Self { now, stanza, is_reliable, author: None, passes_boundaries: false }
     }
 }
 
@@ -177,7 +179,10 @@ impl User {
 
     /// Refuses a stanza that the guard of a feature refuses.
     fn apply_guards(&mut self, received: ReceivedStanza<'_>, effects: &mut Effects) -> FilterStep {
-        let ReceivedStanza { now, stanza, is_reliable, .. } = received;
+        let ReceivedStanza { now, stanza, is_reliable, passes_boundaries, .. } = received;
+        if passes_boundaries && stanza.from().is_some_and(|from| !self.is_on_blocklist(from)) {
+            return FilterStep::Continue;
+        }
         let Some(error) = self.check_guards(StanzaDirection::Received, stanza) else {
             return FilterStep::Continue;
         };

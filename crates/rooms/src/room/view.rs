@@ -11,9 +11,11 @@ use crate::room::rights::OccupantPrivileges;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, EntityKey, LogId, Now, QueryResult, StoreQuery};
+use stentor_engine::{Effects, EntityKey, FormatLevel, LogId, Now, QueryResult, StoreQuery};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::ReliableDelivery;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::BoundaryPass;
 use stentor_entity_core::room_model::JoinTerms;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
 use stentor_entity_core::stanza::response::StanzaResult;
@@ -348,7 +350,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         room.unlock(self.now, effects);
     }
 
-    /// Makes somebody a member who has no affiliation. With `is_announced`, they get a notice, but no invitation.
+    /// Makes a member of the room's group a member of the room. With `is_announced`, they get a notice, but no invitation.
     pub(crate) fn add_member(&mut self, user: &BareJid, is_announced: bool) -> Result<(), StanzaError> {
         self.room.members.check_capacity_for(user)?;
         let member = AffiliationRecord::new(RoomAffiliation::Member);
@@ -356,7 +358,11 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
             self.room.set_affiliation(self.now, user, member, self.out.effects);
             self.room.notify_occupants(user, RoomAffiliation::Member, self.out.effects);
             if is_announced {
-                let notice = self.room.affiliation_notice(user, RoomAffiliation::Member);
+                let mut notice = self.room.affiliation_notice(user, RoomAffiliation::Member);
+                // A restricted account learns only afterwards that the room is within its reach.
+                if self.hosts().level >= FormatLevel::NEWEST {
+                    notice.push(&BoundaryPass {}.to_element());
+                }
                 self.post([(EntityKey::User(user.clone()), notice)]);
             }
         } else {

@@ -64,7 +64,7 @@ impl User {
             && status::codes(stanza).contains(&status::SELF_PRESENCE)
     }
 
-    /// Handles the elements that another account has added for the boundaries.
+    /// Handles the element that another account or a group's room has added for the boundaries.
     pub(super) fn filter_at_boundary(
         &mut self,
         received: ReceivedStanza<'_>,
@@ -73,9 +73,14 @@ impl User {
         if !BoundaryPass::is_in(received.stanza) {
             return FilterStep::Continue;
         }
-        let mut presence = received.stanza.clone();
-        BoundaryPass::remove_from(&mut presence);
-        self.on_presence_refresh(received.now, &presence, effects);
+        let mut stanza = received.stanza.clone();
+        BoundaryPass::remove_from(&mut stanza);
+        let is_room = |from: &Jid| from.is_bare() && self.hosts.is_room_service(from.domain());
+        if stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(is_room) {
+            let passed = ReceivedStanza { stanza: &stanza, passes_boundaries: true, ..received };
+            return FilterStep::Done(self.run_filters(passed, effects));
+        }
+        self.on_presence_refresh(received.now, &stanza, effects);
         FilterStep::CONSUMED
     }
 }

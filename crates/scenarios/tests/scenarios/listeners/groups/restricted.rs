@@ -80,6 +80,23 @@ fn own_contacts_go_offline_with_the_restriction_and_return_after_it() {
 }
 
 #[test]
+fn restricted_person_gets_the_notice_of_a_joined_room_unless_they_block_it() {
+    for (blocked, expected) in [("other@rooms.a.example", 1), (ROOM, 0)] {
+        let mut scenario = Scenario::online(&[ANNA, BERT]);
+        let block = format!("<block xmlns='urn:xmpp:blocking'><item jid='{blocked}'/></block>");
+        exchange(&mut scenario, BERT, &format!("<iq type='set' id='b'>{block}</iq>"));
+        sets(&mut scenario, "pupils", false, &[BERT]);
+        restricts(&mut scenario, "pupils", true);
+        sets(&mut scenario, "sales", true, &[ANNA]);
+        scenario.clear();
+        sets(&mut scenario, "sales", true, &[ANNA, BERT]);
+        let received = scenario.take(BERT).concat();
+        assert_eq!(received.matches("You are now a member").count(), expected, "{received}");
+        assert!(!received.contains("urn:stentor:"), "{received}");
+    }
+}
+
+#[test]
 fn client_is_told_that_it_has_left_other_rooms() {
     let mut scenario = Scenario::federated(&[ANNA]);
     for room in ["own@rooms.a.example", "chat@far.example"] {
