@@ -136,6 +136,12 @@ impl Scenario {
 
     /// The server stops normally and starts again. Its connections are lost.
     pub fn restarts_as_planned(&mut self) {
+        self.stops_as_planned();
+        self.restarts();
+    }
+
+    /// The server stops normally. [`Self::restarts`] has to follow.
+    pub fn stops_as_planned(&mut self) {
         for client in self.clients.keys().cloned().collect::<Vec<_>>() {
             if self.clients.get(&client).is_some_and(|client| client.attachment.is_some()) {
                 self.loses_connection(&client);
@@ -147,7 +153,6 @@ impl Scenario {
             self.apply_outputs(&key, out);
         }
         self.run();
-        self.restarts();
     }
 
     /// The connection is lost, and the server has not noticed.

@@ -19,6 +19,7 @@ use stentor_engine::{
     SessionHandover, SessionKey, TakeoverState, ToSession,
 };
 use stentor_entity_core::Hosts;
+use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::stanza::xep_0334_hints;
 use stentor_xmpp::{Stanza, StanzaCounter, StreamCondition, StreamError, UnackedQueue, ns};
 
@@ -291,7 +292,8 @@ impl User {
                 management.recorded = ended_stream.recorded;
                 management.superseded_by = ended_stream.superseded_by;
             }
-            management.queue = self.restore_queue(now, handover.acknowledged, handover.unacknowledged);
+            management.queue =
+                self.restore_queue(now, now.unix, handover.acknowledged, handover.unacknowledged);
             // Stanzas that were handled according to the store must not be handled again: `h` never decreases.
             resource.handled = resource.handled.max(managed.unmanaged + management.durable);
             resource.management = Some(Box::new(management));
@@ -328,9 +330,12 @@ impl User {
 
     /// The stanzas that a client has not acknowledged. An entry that is not in the log any more was settled by
     /// another client. It still counts as a log entry.
+    ///
+    /// An entry's id has its time. The other stanzas count as queued at `stored_at`, in milliseconds since 1970 UTC.
     pub(crate) fn restore_queue(
         &mut self,
         now: Now,
+        stored_at: u64,
         start: StanzaCounter,
         copies: Vec<OutboundCopy>,
     ) -> UnackedQueue<UnackedStanza> {
@@ -344,8 +349,11 @@ impl User {
                 None if is_storable_message(&bytes, &self.hosts) => StanzaSource::Memory(Arc::default()),
                 None => StanzaSource::Transient,
             };
-            let size = bytes.len();
-            queue.push(UnackedStanza { bytes, source, queued_at: now.monotonic }, size);
+            let age = now.unix.saturating_sub(entry.map_or(stored_at, id_timestamp));
+            let mut stanza = UnackedStanza { bytes, source, queued_at: now.monotonic };
+            stanza.stamp_by_age(now, age, self.jid.domain());
+            let size = stanza.bytes.len();
+            queue.push(stanza, size);
         }
         queue
     }

@@ -104,7 +104,8 @@ impl User {
         let copies = suspended.unacknowledged.into_iter();
         let copies =
             copies.map(|(stanza, entry)| OutboundCopy { stanza: stanza.into(), entry: entry.map(LogId) });
-        management.queue = self.restore_queue(now, StanzaCounter(suspended.acknowledged), copies.collect());
+        management.queue =
+            self.restore_queue(now, suspended.at, StanzaCounter(suspended.acknowledged), copies.collect());
         resource.management = Some(Box::new(management));
         resource.is_silent = !suspended.unread.is_empty();
         let index = self.resources.len();

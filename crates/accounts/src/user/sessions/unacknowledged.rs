@@ -23,7 +23,11 @@ pub(crate) struct UnackedStanza {
 impl UnackedStanza {
     /// Adds the time to a message that has waited long (XEP-0203).
     pub(super) fn stamp_if_delayed(&mut self, now: Now, domain: &str) {
-        let age = now.monotonic.saturating_sub(self.queued_at);
+        self.stamp_by_age(now, now.monotonic.saturating_sub(self.queued_at), domain);
+    }
+
+    /// [`Self::stamp_if_delayed`] for a message that has waited so many milliseconds.
+    pub(super) fn stamp_by_age(&mut self, now: Now, age: u64, domain: &str) {
         if age < DELAYED_AFTER || !self.bytes.starts_with(b"<message") {
             return;
         }

@@ -3,6 +3,7 @@
 use super::push::{DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::UserLimits;
+use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_scenarios::Scenario;
 
 const ROOM: &str = "family@rooms.a.example";
@@ -96,6 +97,32 @@ fn sleeping_session_survives_restart_but_still_expires() {
     scenario.advance_time(22 * HOUR);
     assert_eq!(woken(&mut scenario), [false]);
     assert!(resumes(&mut scenario, count).concat().contains("<body>dinner"));
+}
+
+#[test]
+fn resumed_message_keeps_its_time_after_a_takeover() {
+    let mut scenario = Scenario::clustered(&[PHONE, ROMEO, SERVICE]);
+    let count = join(&mut scenario);
+    let sent = timestamp(scenario.now.unix);
+    scenario.sends(ROMEO, &format!("<message to='{PHONE}' type='chat' id='1'><body>lunch</body></message>"));
+    scenario.advance_time(HOUR);
+    scenario.reloads(PHONE.split_once('/').unwrap().0);
+    scenario.loses_connection(PHONE);
+    scenario.clear();
+    let got = resumes(&mut scenario, count).concat();
+    assert!(got.contains(&format!("stamp='{sent}'")), "{sent}: {got}");
+}
+
+#[test]
+fn resumed_message_keeps_its_time_after_a_long_planned_stop() {
+    let (mut scenario, count) = sleeping_phone(UserLimits::default());
+    let sent = timestamp(scenario.now.unix);
+    says(&mut scenario, "lunch");
+    scenario.stops_as_planned();
+    scenario.now.unix += HOUR * 1_000;
+    scenario.restarts();
+    let got = resumes(&mut scenario, count).concat();
+    assert!(got.contains(&format!("stamp='{sent}'")), "{sent}: {got}");
 }
 
 #[test]
