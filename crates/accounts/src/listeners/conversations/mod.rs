@@ -13,6 +13,7 @@ mod records;
 mod recount;
 mod refresh;
 mod refused_markers;
+mod replay;
 mod room_details;
 mod rooms;
 mod transfer;
@@ -81,23 +82,9 @@ impl AccountListener for ConversationListener {
             AccountFact::PresenceReceived(presence) => view.take_up_on_join(presence),
             // A list that began later would not know the rooms that are not loaded with the account.
             AccountFact::SubscriptionsOverflow => view.start_list(),
-            AccountFact::Sent { message, .. }
-                if !view.replays_read() && read_marker_id(message).is_some() =>
-            {
-                view.start_list()
-            }
-            AccountFact::ItemPublished { node: ns::DISPLAYED, .. } if !view.replays_read() => {
-                view.start_list()
-            }
-            // The markers have to be counted before the next login.
-            AccountFact::ClientDetached { .. }
-                if !view.replays_read()
-                    && view.summary.as_ref().is_some_and(|summary| !summary.marks.is_empty()) =>
-            {
-                view.refresh_now(None)
-            }
             _ => {}
         }
+        view.track_reading(fact);
         match fact {
             AccountFact::Sent { message, is_archived: false, .. } if view.summary.is_none() => {
                 view.keep_unarchived_marker(message);
@@ -123,6 +110,7 @@ impl AccountListener for ConversationListener {
                     view.record_change(chat);
                 }
             }
+            AccountFact::PrivateMessageRefused(occupant) => view.record_change(view.chat_with(occupant)),
             AccountFact::Pruned => view.record_pruning(),
             AccountFact::ChatDeleted(with) => view.unmute_deleted(with.as_str()),
             // The person has read the message, even if its sender cannot be told.
@@ -235,11 +223,6 @@ impl ConversationView<'_> {
             self.put_summary();
             self.schedule_refresh();
         }
-    }
-
-    /// False if messages that are marked as read no longer wait for a client.
-    fn replays_read(&self) -> bool {
-        self.hosts().get(self.jid().domain()).is_none_or(|host| host.replays_read)
     }
 
     /// Records that the person has read a chat up to a message. If it is open whether the address is a subscribed room,

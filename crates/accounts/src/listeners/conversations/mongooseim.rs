@@ -221,6 +221,7 @@ fn properties_response(query: ElementBuilder, request: &IqRequest<'_>, chat: &Ch
 /// Marks a chat as read.
 fn reset(view: &mut ConversationView<'_>, _: &IqRequest<'_>, old: ChatRecord) -> HandlerResult {
     view.put_chat(Some(&old), Some(&read(old.clone(), true)))?;
+    view.skip_all_messages(&old.with);
     Ok(HandlerResponse::Empty)
 }
 
@@ -261,6 +262,9 @@ fn change(view: &mut ConversationView<'_>, request: &IqRequest<'_>, old: ChatRec
     }
     if let Some(is_read) = value("read", text("read").as_deref(), parse_bool)? {
         chat = read(chat, is_read);
+        if is_read {
+            view.skip_all_messages(&chat.with);
+        }
     }
     view.put_chat(Some(&old), Some(&chat))?;
     notify_clients(view, &chat);

@@ -32,6 +32,9 @@ pub(super) fn handle_read(
     load_chat(view, &with.clone(), move |view, _, chat| {
         let name = view.chat_with(&with);
         view.record_backend_use();
+        if up_to.is_none() {
+            view.skip_all_messages(&name);
+        }
         match (chat, up_to) {
             (Some(chat), Some(id)) => find_position(view, chat, &id),
             (Some(chat), None) => change(view, &chat, &read(chat.clone(), true)),

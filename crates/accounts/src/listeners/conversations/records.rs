@@ -8,7 +8,7 @@ use stentor_engine::{Collection, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::{Jid, StanzaCondition};
+use stentor_xmpp::StanzaCondition;
 
 /// The record of [`ChatListSummary`] in the collection `state`.
 pub(super) const SUMMARY: &str = "chats";
@@ -171,19 +171,10 @@ impl ConversationView<'_> {
         if let Some(new) = new {
             let muted_until = new.muted_until(self.now.unix);
             self.record_mute(&new.with, muted_until);
-            if new.read > old.map_or(0, |old| old.read) && !self.replays_read() {
-                self.skip_read_messages(new);
+            if new.read > old.map_or(0, |old| old.read) {
+                self.skip_read_messages(&new.with, LogId(new.read));
             }
         }
         Ok(())
-    }
-
-    /// Keeps the read messages of a chat from the next login.
-    fn skip_read_messages(&mut self, chat: &ChatRecord) {
-        if let Some(room) = super::rooms::room_for_chat(&chat.with) {
-            self.emit(AccountFact::RoomRead(room, LogId(chat.read)));
-        } else if let Ok(with) = Jid::parse(&chat.with) {
-            self.settle_read(with, LogId(chat.read));
-        }
     }
 }

@@ -195,6 +195,16 @@ fn invitation_room_and_private_messages_never_share_an_address() {
 }
 
 #[test]
+fn refused_private_message_begins_no_chat() {
+    let mut scenario = new_scenario();
+    joins(&mut scenario, DESKTOP, "juliet");
+    writes(&mut scenario, DESKTOP, &format!("{ROOM}/romeo"), "psst", "");
+    writes(&mut scenario, DESKTOP, &format!("{ROOM}/nobody"), "anyone", "");
+    assert!(scenario.take(DESKTOP).concat().contains("<item-not-found"));
+    assert_eq!(chats(&mut scenario), [format!("{ROOM}/romeo 0 psst")]);
+}
+
+#[test]
 fn declined_invitation_is_read() {
     let mut scenario = new_scenario();
     invites_juliet(&mut scenario);

@@ -168,6 +168,53 @@ fn login_skips_what_a_backend_has_marked_as_read() {
 }
 
 #[test]
+fn login_skips_corrections_and_retractions_at_the_end_of_a_read_chat() {
+    let mut scenario = chat(false);
+    for (to, kind) in [(R, "groupchat"), (CAROL, "chat")] {
+        for (id, more) in [
+            ("first", ""),
+            ("second", ""),
+            ("fixed", "<replace xmlns='urn:xmpp:message-correct:0' id='first'/>"),
+            ("gone", "<retract xmlns='urn:xmpp:message-retract:1' id='second'/>"),
+        ] {
+            let content = format!("<body>{id}</body>{more}");
+            scenario.sends(A, &format!("<message to='{to}' type='{kind}' id='{id}'>{content}</message>"));
+        }
+    }
+    for with in [R, ALICE] {
+        scenario
+            .command(CAROL, EntityCommand::Request(ReadChat { with: with.to_owned(), up_to: None }.to_iq()));
+    }
+    writes_to_carol(&mut scenario, "new");
+    logs_in(&mut scenario, C);
+    assert_eq!(texts(&mut scenario, C), "new");
+}
+
+#[test]
+fn login_skips_what_another_client_has_replied_to() {
+    for (replays_read, expected) in [(true, "d1 d2 [r1]"), (false, "d2")] {
+        let mut scenario = chat(replays_read);
+        scenario.sends(A, &says("r1"));
+        writes_to_carol(&mut scenario, "d1");
+        let web = "carol@a.example/web";
+        scenario.connects(web);
+        for (to, kind) in [(R, "groupchat"), (ALICE, "chat")] {
+            scenario.sends(
+                web,
+                &format!("<message to='{to}' type='{kind}' id='{kind}'><body>reply</body></message>"),
+            );
+        }
+        scenario.closes(web);
+        writes_to_carol(&mut scenario, "d2");
+        logs_in(&mut scenario, C);
+        let got = texts(&mut scenario, C);
+        let mut got: Vec<&str> = got.split(' ').filter(|text| !text.contains("reply")).collect();
+        got.sort_by_key(|text| text.starts_with('['));
+        assert_eq!(got.join(" "), expected);
+    }
+}
+
+#[test]
 fn login_skips_what_another_client_has_read_in_the_archive() {
     let mut scenario = chat(false);
     scenario.sends(A, &says("r1"));
