@@ -13,7 +13,7 @@ use stentor_engine::{
 use stentor_entity_core::Hosts;
 use stentor_entity_core::account_model::collection::{ACCOUNT, ONLINE, ROSTER, STATE, STREAMS};
 use stentor_entity_core::account_model::status::GENERATION;
-use stentor_entity_core::account_model::{CREDENTIALS, DISABLED, DisabledRecord, SUSPENDED};
+use stentor_entity_core::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord, SUSPENDED};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::delivery::{DedupKey, OutgoingMessage, SEEN, SENT};
 use stentor_entity_core::state::stored::{self, ROWS_MAX};
@@ -166,13 +166,13 @@ impl User {
         for record in records {
             match &*record.key {
                 "roster" => self.roster.version = field(&record.value, "version").unwrap_or(0),
-                "created" => {
-                    let created = field(&record.value, "at").unwrap_or(0);
-                    self.delivery.begin_at(created);
-                    let knows_services = field(&record.value, "services").is_some();
-                    let previous_removed = field(&record.value, "previous").unwrap_or(0);
+                CreationRecord::KEY => {
+                    let creation = CreationRecord::decode(record).unwrap_or_default();
+                    self.delivery.begin_at(creation.at);
                     if let Some(account) = &mut self.account {
-                        *account = AccountMetadata { created, knows_services, previous_removed, ..*account };
+                        account.created = creation.at;
+                        account.knows_services = creation.knows_services();
+                        account.previous_removed = creation.previous.unwrap_or(0);
                     }
                 }
                 GENERATION => {

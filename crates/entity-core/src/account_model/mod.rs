@@ -1,6 +1,7 @@
 //! The stored form of an account, as far as others need it: operations, logins, and other entities read these records
 //! without loading the account. The account's behaviour is in the crate `accounts`.
 
+mod creation;
 mod disabled;
 mod external;
 pub mod invitations;
@@ -10,6 +11,7 @@ mod records;
 mod removed;
 pub mod status;
 
+pub use creation::CreationRecord;
 pub use disabled::{DISABLED, DisabledBy, DisabledRecord, PendingDeletion, is_suspension};
 pub use external::{EXTERNAL, ExternalIdentity};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};

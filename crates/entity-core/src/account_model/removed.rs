@@ -1,8 +1,9 @@
 //! The records that a host keeps of its removed accounts. They reserve the names, and show whose files to delete
 //! and which login tokens are outdated.
 
+use super::CreationRecord;
 use super::records::CREDENTIALS;
-use super::records::collection::{ACCOUNT, STATE};
+use super::records::collection::ACCOUNT;
 use crate::{HostProfile, stored};
 use stentor_engine::{Collection, EntityKey, QueryResult, StoreQuery, StoreWrite, StoredRecord, WriteSet};
 use stentor_xmpp::BareJid;
@@ -23,7 +24,7 @@ pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>
 }
 
 /// True if a token from this second (`iat`) is older than the last removal of an account with its name. `removed` is the
-/// record of [`removed_name_query`], and `created` the record `created` of the name's present account.
+/// record of [`removed_name_query`], and `created` the [`CreationRecord`] of the name's present account.
 ///
 /// A token from the second of the removal is not older, because a backend may delete, create and sign at once.
 pub fn is_issued_before_removal(
@@ -35,7 +36,7 @@ pub fn is_issued_before_removal(
     // time is the last id of its log, which a name without an account can have too.
     let noticed = time_in(removed, "at");
     let previous =
-        created.and_then(|created| time_in(created, "previous").or_else(|| time_in(created, "at")));
+        created.and_then(CreationRecord::decode).map(|created| created.previous.unwrap_or(created.at));
     noticed.into_iter().chain(previous).min().is_some_and(|removal| issued_at < removal / 1_000)
 }
 
@@ -66,7 +67,7 @@ impl UploadCleanup {
         let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         Some([
             (EntityKey::User(account.to_domain()), vec![record(REMOVED, account.local()?)]),
-            (EntityKey::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), record(STATE, "created")]),
+            (EntityKey::User(account.clone()), vec![record(ACCOUNT, CREDENTIALS), CreationRecord::query()]),
         ])
     }
 
@@ -83,8 +84,9 @@ impl UploadCleanup {
                 QueryResult::Record(Some(_)),
                 QueryResult::Record(Some(created)),
             ] => {
-                let removed_at = time_in(removed, "at").max(time_in(created, "previous"));
-                Some(time_in(created, "at")?.min(removed_at.unwrap_or(u64::MAX)))
+                let created = CreationRecord::decode(created)?;
+                let removed_at = time_in(removed, "at").max(created.previous);
+                Some(created.at.min(removed_at.unwrap_or(u64::MAX)))
             }
             _ => None,
         }

@@ -5,6 +5,7 @@
 //! *generation*, and with it all earlier grants. So enabling the account again restores none of them. A grant names the
 //! generation in which it was issued. Only one from 0.3.0 does not, and is judged by its time.
 
+use super::CreationRecord;
 use super::disabled::DISABLED;
 use super::records::CREDENTIALS;
 use super::records::collection::{ACCOUNT, STATE};
@@ -50,7 +51,7 @@ impl AccountGeneration {
 
 /// The store queries for the records that change when an account's generation ends, or its name gets a new account.
 pub fn generation_queries() -> [StoreQuery; 2] {
-    [GENERATION, "created"].map(|key| StoreQuery::Record { collection: STATE, key: key.into() })
+    [StoreQuery::Record { collection: STATE, key: GENERATION.into() }, CreationRecord::query()]
 }
 
 /// Whether an account can be used.
@@ -181,7 +182,7 @@ impl GrantValidity {
             return None;
         };
         let generation = AccountGeneration {
-            created: created.as_ref().and_then(|record| time_in(record, "at")).unwrap_or(0),
+            created: CreationRecord::time_of(created.as_ref()),
             since: generation.as_ref().and_then(|record| time_in(record, "since")).unwrap_or(0),
         };
         Some(Self { status: AccountStatus::read(status, is_closed)?, generation })

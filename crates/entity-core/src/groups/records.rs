@@ -5,7 +5,7 @@
 
 use super::{CONTACTS_MAX, NewGroupMember};
 use crate::account_model::collection::{ACCOUNT, STATE};
-use crate::account_model::{CREDENTIALS, DISABLED, DisabledRecord};
+use crate::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord};
 use crate::protocol::groups::GroupMembership;
 use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
@@ -299,17 +299,13 @@ pub fn is_room_free(query_result: &[QueryResult], created: Option<u64>) -> bool 
 
 /// The store queries about an account, for [`account_created_at`].
 pub fn account_query() -> Vec<StoreQuery> {
-    vec![
-        StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() },
-        StoreQuery::Record { collection: STATE, key: "created".into() },
-    ]
+    vec![StoreQuery::Record { collection: ACCOUNT, key: CREDENTIALS.into() }, CreationRecord::query()]
 }
 
 /// When the account was created, in milliseconds since 1970 UTC. `None` if there is no account.
 pub fn account_created_at(query_result: &[QueryResult]) -> Option<u64> {
     let [QueryResult::Record(Some(_)), QueryResult::Record(created)] = query_result else { return None };
-    let at = || stored::decode::<serde_json::Value>(&created.as_ref()?.value)?.get("at")?.as_u64();
-    Some(at().unwrap_or(0))
+    Some(CreationRecord::time_of(created.as_ref()))
 }
 
 impl NewGroupMember {

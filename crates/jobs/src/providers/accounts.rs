@@ -2,7 +2,7 @@
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{
-    CREDENTIALS, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection,
+    CREDENTIALS, CreationRecord, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection,
     is_issued_before_removal, is_name_reserved, is_new_password, is_suspension, removed_name_query,
 };
 use stentor_entity_core::protocol::accounts::{
@@ -133,9 +133,8 @@ impl ProviderRegistry {
             Some(QueryResult::Record(None)) => return Ok(false),
             _ => return Err(no_response_error()),
         };
-        let query = StoreQuery::Record { collection: collection::STATE, key: "created".into() };
         let Some(QueryResult::Record(created)) =
-            self.administration.read(EntityKey::User(jid.clone()), vec![query]).await.pop()
+            self.administration.read(EntityKey::User(jid.clone()), vec![CreationRecord::query()]).await.pop()
         else {
             return Err(no_response_error());
         };

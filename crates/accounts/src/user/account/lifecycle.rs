@@ -5,9 +5,9 @@ use super::external;
 use crate::user::{AccountFact, User};
 use bytes::Bytes;
 use stentor_engine::{CommandReply, Effects, Entity, EntityCommand, Now, RequestId, SessionInfo};
-use stentor_entity_core::account_model::CREDENTIALS;
-use stentor_entity_core::account_model::collection::{ACCOUNT, STATE};
+use stentor_entity_core::account_model::collection::ACCOUNT;
 use stentor_entity_core::account_model::status::AccountGeneration;
+use stentor_entity_core::account_model::{CREDENTIALS, CreationRecord};
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
 use stentor_entity_core::protocol::operators::DirectRequest;
@@ -110,9 +110,7 @@ impl User {
         self.cancel_history_expiry(effects);
         effects.put(ACCOUNT, CREDENTIALS, credentials);
         let previous_removed = self.last_removal();
-        let previous =
-            if previous_removed > 0 { format!(",\"previous\":{previous_removed}") } else { String::new() };
-        effects.put(STATE, "created", format!("{{\"v\":1,\"at\":{},\"services\":1{previous}}}", now.unix));
+        CreationRecord::new(now.unix, (previous_removed > 0).then_some(previous_removed)).put(effects);
         self.account = Some(AccountMetadata {
             created: now.unix,
             knows_services: true,
