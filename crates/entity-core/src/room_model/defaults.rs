@@ -1,7 +1,8 @@
 //! The operator's default settings for the new rooms of a host. They have the short names of the fields of a room's
 //! form, such as `membersonly`. Scripts and operations name the settings of one room in the same way.
 
-use super::config::{OWN_FIELDS, RoomConfig, RoomConfigField};
+use super::config::RoomConfig;
+use super::config_form::{OWN_FIELDS, RoomConfigField};
 use crate::stanza::xep_0004_forms::{self as forms, FormField, SubmittedForm};
 use std::collections::BTreeMap;
 use stentor_xmpp::{StanzaError, ns};

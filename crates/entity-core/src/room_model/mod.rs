@@ -4,6 +4,7 @@
 mod admission;
 mod affiliations;
 mod config;
+mod config_form;
 mod defaults;
 mod listing;
 mod message;
@@ -14,7 +15,8 @@ mod stored_config;
 
 pub use admission::JoinTerms;
 pub use affiliations::{AffiliationRecord, affiliation_query, is_room_member};
-pub use config::{HISTORY_MAX, OWN_FIELDS, PrivateMessagePolicy, RoomConfig, RoomConfigField, VISIBLE_LIMIT};
+pub use config::{HISTORY_MAX, PrivateMessagePolicy, RoomConfig, VISIBLE_LIMIT};
+pub use config_form::{OWN_FIELDS, RoomConfigField};
 pub use defaults::{apply_changes, check_room_settings, default_config, room_defaults};
 pub use listing::{RANKED, RoomListing, localpart, rank};
 pub use message::{NOTICE_LANGUAGE, RoomMessage, has_content, is_subject, with_stanza_id};
