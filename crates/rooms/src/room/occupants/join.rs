@@ -1,44 +1,25 @@
-//! Entering a room, changing the nickname, and changing what others see (XEP-0045 7.2, 7.6, 7.7).
+//! Entering a room, and changing what others see (XEP-0045 7.2, 7.7).
 
+use super::admission::JoinRequest;
 use super::lists::{AfterListAction, OccupantListTransfer};
 use super::presence::PresenceDetails;
 use super::table::{OccupantClient, OccupantSession};
 use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
+use crate::room::Room;
 use crate::room::lifecycle::RoomCreator;
-use crate::room::lifecycle::RoomLifecycle;
-use crate::room::{AccessKind, AccessRequest, Room, RoomFact};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
-use stentor_entity_core::RoomCreators;
+use stentor_engine::{Effects, FormatLevel, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::protocol::{InternalElement, is_internal};
-use stentor_entity_core::room_model::{JoinTerms, OccupantRole, RoomAffiliation, apply_changes};
+use stentor_entity_core::room_model::OccupantRole;
 use stentor_entity_core::stanza::limit;
 use stentor_entity_core::stanza::xep_0045_status::{self_presence_codes, with_codes};
 use stentor_xml::{Element, ElementBuilder};
-use stentor_xmpp::{
-    BareJid, FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaErrorType,
-    nickname_comparison_key, ns,
-};
+use stentor_xmpp::{FullJid, Jid, PresenceType, Stanza, StanzaCondition, StanzaError, ns};
 
 /// Bytes of one client's presence, which every occupant gets.
 const PRESENCE_BYTES_MAX: usize = 8 * 1024;
-/// If a nickname is taken, the room tries it with a numeric suffix, up to this number.
-const NICK_SUFFIX_MAX: u32 = 100;
-/// Nicknames above the room's limit that are reserved for owners and admins (7.2.9).
-const ADMIN_RESERVE: usize = 20;
-
-/// A request to become an occupant or a subscriber.
-#[derive(Clone, Copy)]
-pub(crate) struct JoinRequest<'a> {
-    pub user: &'a BareJid,
-    /// The room's address with the nickname.
-    pub address: &'a FullJid,
-    pub password: Option<&'a str>,
-    /// The stanza that is parked while a listener waits.
-    pub stanza: &'a Stanza,
-}
 
 /// The password in the element `x` of a request to enter.
 fn password_in(join: &Element) -> Option<String> {
@@ -144,38 +125,6 @@ impl Room {
         }
     }
 
-    /// Calls `then` if a person may enter. Returns false if the request's stanza is parked.
-    pub(crate) fn authorize_join(
-        &mut self,
-        now: Now,
-        join: JoinRequest<'_>,
-        then: impl FnOnce(&mut Self, &mut Effects),
-        effects: &mut Effects,
-    ) -> Result<bool, StanzaError> {
-        // In an open room, the affiliation that a script gives can be the reason why the person may enter.
-        if !matches!(self.lifecycle, RoomLifecycle::Open) {
-            self.check_join(now, join)?;
-        }
-        let JoinRequest { user, address, stanza, .. } = join;
-        let request = AccessRequest { user, nick: address.resource(), kind: AccessKind::Entering, stanza };
-        let Some(JoinTerms { affiliation, settings, .. }) = self.authorize(now, request, effects)? else {
-            return Ok(false);
-        };
-        if let Some(affiliation) = affiliation {
-            self.check_can_enter(join, affiliation)?;
-            self.check_nick(user, address)?;
-            self.affiliate_by_script(now, user, affiliation, effects)?;
-        }
-        self.check_join(now, join)?;
-        then(self, effects);
-        if let Some(Ok(config)) = settings.map(|settings| apply_changes(self.config.clone(), &settings, &[]))
-        {
-            self.apply_config(now, config, None, effects);
-            self.unlock(now, effects);
-        }
-        Ok(true)
-    }
-
     /// 7.2.18: a client that is not in the room has sent presence as if it were. This presence tells the client that
     /// it is not.
     fn send_not_in_room(&self, from: &FullJid, address: &FullJid, presence: &Stanza, effects: &mut Effects) {
@@ -190,7 +139,7 @@ impl Room {
         self.send_to(&stanza, from, effects);
     }
 
-    fn reject_join(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
+    pub(super) fn reject_join(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
         if let Some(mut reply) = stanza.error_reply(error) {
             reply.push(&ElementBuilder::new("x", ns::MUC).build());
             if let Some(OccupantSignal::Session(session_id)) = OccupantSignal::parse(stanza) {
@@ -319,135 +268,10 @@ impl Room {
         }
     }
 
-    /// The only address that a person can have, if the room has fixed nicknames (7.2.9).
-    pub(crate) fn fixed_address(&self, user: &BareJid) -> Option<FullJid> {
-        self.config.has_fixed_nicknames.then(|| self.jid.with_resource(&self.usual_nick(user)).ok())?
-    }
-
-    /// The address with which a client enters. Usually this is the one that it asks for. If another person has that
-    /// nickname and the room is configured so, it is a similar one (7.2.2).
-    fn free_address(&self, from: &FullJid, wanted: &FullJid) -> FullJid {
-        if let Some(fixed) = self.fixed_address(&from.to_bare()) {
-            return fixed;
-        }
-        let is_taken = |address: &FullJid| {
-            self.check_nick(&from.to_bare(), address)
-                .is_err_and(|error| error.condition == StanzaCondition::Conflict)
-        };
-        if !self.config.finds_nicknames || !is_taken(wanted) {
-            return wanted.clone();
-        }
-        let with_suffix = |number| self.jid.with_resource(&format!("{} {number}", wanted.resource())).ok();
-        let free = (2..=NICK_SUFFIX_MAX).filter_map(with_suffix).find(|address| !is_taken(address));
-        free.unwrap_or_else(|| wanted.clone())
-    }
-
     /// The role that a client has with this nickname, or would have.
     pub(crate) fn role_of(&self, client: &FullJid, address: &FullJid) -> OccupantRole {
         let occupant = self.occupants.get(address.resource());
         occupant.map_or_else(|| self.initial_role(&client.to_bare()), |occupant| occupant.role)
-    }
-
-    /// Checks that a person may enter, and may have this nickname.
-    fn check_join(&self, now: Now, join: JoinRequest<'_>) -> Result<(), StanzaError> {
-        if self.lifecycle.exists() {
-            self.check_can_enter(join, self.members.effective(join.user))?;
-        } else {
-            self.check_can_create(now, join.user)?;
-        }
-        self.check_nick(join.user, join.address)
-    }
-
-    /// Checks that somebody may create this room. The configuration of the host says who may. If a room of this name
-    /// was destroyed lately, only its owners may (10.9).
-    fn check_can_create(&self, now: Now, user: &BareJid) -> Result<(), StanzaError> {
-        match &self.lifecycle {
-            RoomLifecycle::Destroyed(tombstone)
-                if !tombstone.allows_recreation(self.hosts.expiry_time(now.unix), user) =>
-            {
-                let mut error = StanzaError::new(StanzaCondition::Gone);
-                if let Some(alternate) = &tombstone.alternate {
-                    error = error.with_uri(format!("xmpp:{alternate}?join"));
-                }
-                Err(match &tombstone.reason {
-                    Some(reason) => error.with_text(reason),
-                    None => error,
-                })
-            }
-            // A guest's account ends soon, and would leave the room without an owner.
-            _ if stentor_xmpp::is_guest(user) => Err(StanzaCondition::NotAllowed.into()),
-            _ => {
-                let creators = self.hosts.room_service_host(self.jid.domain()).map(|host| host.room_creators);
-                match (creators.unwrap_or_default(), self.hosts.entity_of(&user.to_jid())) {
-                    (RoomCreators::Anybody, _) => Ok(()),
-                    (RoomCreators::Accounts, Some(EntityKey::User(_)))
-                        if !self.hosts.are_different_tenants(user.domain(), self.jid.domain()) =>
-                    {
-                        Ok(())
-                    }
-                    _ => Err(StanzaCondition::NotAllowed.into()),
-                }
-            }
-        }
-    }
-
-    /// Checks that somebody with this affiliation may enter an existing room (7.2.6 to 7.2.11).
-    fn check_can_enter(
-        &self,
-        JoinRequest { user, address, password, .. }: JoinRequest<'_>,
-        affiliation: RoomAffiliation,
-    ) -> Result<(), StanzaError> {
-        self.check_access_as(user, affiliation)?;
-        if !self.config.accepts_password(password) {
-            Err(StanzaCondition::NotAuthorized.into())
-        } else if self.is_full_for(affiliation, address) {
-            Err(StanzaError::new(StanzaCondition::ServiceUnavailable).with_type(StanzaErrorType::Wait))
-        } else {
-            Ok(())
-        }
-    }
-
-    /// True if the room has no place for a person with this affiliation. A further client of an occupant needs none.
-    pub(super) fn is_full_for(&self, affiliation: RoomAffiliation, address: &FullJid) -> bool {
-        let reserve = if affiliation >= RoomAffiliation::Admin { ADMIN_RESERVE } else { 0 };
-        self.occupants.len() >= self.config.occupants_max() + reserve
-            && self.occupants.get(address.resource()).is_none()
-    }
-
-    /// Checks that somebody may use this nickname (7.2.8). Several clients of one person can share it.
-    fn check_nick(&self, user: &BareJid, address: &FullJid) -> Result<(), StanzaError> {
-        let nick = address.resource();
-        if nickname_comparison_key(nick).is_empty() {
-            // 17.1: the nickname would be invisible.
-            Err(StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel))
-        } else {
-            self.check_nick_choice(nick, user)
-        }
-    }
-
-    /// Checks that a nickname is free, and that the person may choose it.
-    pub(crate) fn check_nick_choice(&self, nick: &str, user: &BareJid) -> Result<(), StanzaError> {
-        if self.fixed_address(user).is_some_and(|fixed| fixed.resource() != nick) {
-            let error = StanzaError::new(StanzaCondition::NotAcceptable).with_type(StanzaErrorType::Cancel);
-            Err(error.with_text("Nicknames cannot be changed in this room."))
-        } else if self.is_nick_taken(nick, user) {
-            Err(StanzaCondition::Conflict.into())
-        } else {
-            Ok(())
-        }
-    }
-
-    /// True if somebody else has this nickname: an occupant, a subscriber, a member who has reserved it, or the room
-    /// itself, which is the author of a backend's posts. Whoever had it before the room did is not locked out.
-    pub(crate) fn is_nick_taken(&self, nick: &str, user: &BareJid) -> bool {
-        let holder = self
-            .members
-            .subscriber_by_nick(nick)
-            .or_else(|| self.members.nick_owner(nick))
-            .or_else(|| self.config.is_post_nickname(nick).then_some(&self.jid));
-        self.occupants.is_nick_taken(nick, user)
-            || self.members.is_reserved(nick, user)
-            || holder.is_some_and(|holder| holder != user)
     }
 
     /// An occupant changes their presence (7.7).
@@ -471,68 +295,6 @@ impl Room {
                 self.send_self_presence(occupant, &details, effects);
             }
         }
-    }
-
-    /// A client changes its nickname (7.6). Returns false if it may not, or if the request is parked.
-    fn change_nick(
-        &mut self,
-        now: Now,
-        from: &FullJid,
-        address: &FullJid,
-        stanza: &Stanza,
-        effects: &mut Effects,
-    ) -> bool {
-        let user = &from.to_bare();
-        let request = AccessRequest { user, nick: address.resource(), kind: AccessKind::Other, stanza };
-        match self.check_nick(user, address).and_then(|()| self.authorize(now, request, effects)) {
-            Ok(Some(_)) => {}
-            Ok(None) => return false,
-            Err(error) => {
-                self.reject_join(stanza, error, effects);
-                return false;
-            }
-        }
-        let Some((before, others_stay)) = self.occupants.remove(from, effects) else { return false };
-        let role = before.role;
-        let id = before.id.clone();
-        let session = before.primary_client().map(|client| client.session).unwrap_or_default();
-        let details = PresenceDetails {
-            is_unavailable: true,
-            new_nick: Some(address.resource()),
-            codes: &[303],
-            ..PresenceDetails::default()
-        };
-        // Other clients of the same person may keep the old nickname. Then it does not disappear.
-        if !others_stay {
-            self.send_presence_to_others(&before, &details, effects);
-        }
-        self.send_self_presence(&before, &details, effects);
-        let role = self.occupants.get(address.resource()).map_or(role, |occupant| occupant.role);
-        let client = OccupantClient::new(from.clone(), session, &sanitize(stanza));
-        self.occupants.put(
-            address,
-            (role, self.should_be_visible(role, before.is_visible)),
-            client,
-            id,
-            effects,
-        );
-        if let Some(occupant) = self.occupants.get(address.resource()) {
-            let own_codes = &self_presence_codes(stanza, address, &[]);
-            self.broadcast_presence(
-                occupant,
-                &PresenceDetails { own_codes, id: stanza.id(), ..PresenceDetails::default() },
-                effects,
-            );
-        }
-        if let Some(occupant) = self.occupants.get(before.nick()) {
-            self.send_presence_to_others(occupant, &PresenceDetails::default(), effects);
-        }
-        self.emit_fact(
-            now,
-            RoomFact::Renamed { user, before: Some(before.nick()), nick: address.resource() },
-            effects,
-        );
-        true
     }
 }
 

@@ -1,5 +1,6 @@
 //! The occupants of a room: entering and leaving, presence, and the list of occupants.
 
+mod admission;
 mod changes;
 mod clients;
 mod ended_sessions;
@@ -8,6 +9,7 @@ mod join;
 mod join_history;
 mod leave;
 mod lists;
+mod nicknames;
 mod presence;
 mod presence_resync;
 mod probes;
@@ -19,10 +21,10 @@ mod visibility;
 mod xep_0317_hats;
 mod xep_0421_occupant_ids;
 
+pub(crate) use admission::JoinRequest;
 pub(super) use changes::RecentPresenceChanges;
 pub(super) use ended_sessions::RecentlyEndedSessions;
 pub(super) use iq_relay::{RelayedIqs, is_response};
-pub(crate) use join::JoinRequest;
 pub(super) use lists::{AfterListAction, OccupantListTransfer, OccupantListTransfers};
 pub(super) use presence::PresenceDetails;
 pub(super) use presence_resync::PendingOccupantPresence;

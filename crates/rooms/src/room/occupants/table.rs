@@ -131,18 +131,13 @@ struct OccupantRecord {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_hidden: bool,
     /// The position among the room's changes at which it was written. Zero outside a cluster.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     at: u64,
     /// The fields of its [`OccupantSession`].
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     stay: u64,
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
     start: u64,
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_zero(at: &u64) -> bool {
-    *at == 0
 }
 
 impl OccupantTable {
