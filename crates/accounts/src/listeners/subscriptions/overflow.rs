@@ -296,23 +296,25 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// Removes unused subscriptions from memory, if there are too many. A client without a connection keeps its cursors
-    /// only while few rooms are served. Otherwise it goes on at the account's positions.
+    /// Removes unused subscriptions from memory, if there are too many. While a query may need them, they are only no
+    /// longer served.
     pub(super) fn trim_overflow(&mut self) {
         let cache = &self.overflow.cache;
         if cache.loaded.len() <= LOADED_MAX && cache.absent.len() <= LOADED_MAX {
             return;
         }
-        let must_stay = self.has_pending_queries();
-        if must_stay {
+        if self.has_pending_queries() {
             self.set_timer();
+            self.trim_served();
+        } else {
+            self.trim_loaded();
         }
-        let cache = &self.overflow.cache;
-        // The result of a scan would undo its restart.
-        if must_stay && (cache.served.len() <= SERVED_MAX || matches!(cache.backlog, BacklogScan::Reading)) {
-            return;
-        }
-        let is_crowded = cache.served.len() > LOADED_MAX;
+    }
+
+    /// Those of these rooms whose subscriptions no client uses. A client without a connection keeps its cursors only
+    /// while few rooms are served. Otherwise it goes on at the account's positions.
+    fn unused_of(&self, rooms: &BTreeSet<Box<str>>) -> Vec<Box<str>> {
+        let is_crowded = self.overflow.cache.served.len() > LOADED_MAX;
         let clients: Vec<&Resource> =
             self.clients().iter().filter(|client| client.session.is_some() || !is_crowded).collect();
         let is_used = |room: &str| {
@@ -322,25 +324,36 @@ impl AccountMucSubView<'_> {
             self.clients().iter().any(|client| client.occupant_jid(room.as_str()).is_some())
                 || clients.iter().any(|client| is_in_use_by(client, &room, &subscription.log))
         };
-        let candidates = if must_stay { &cache.served } else { &cache.loaded };
-        let unused: Vec<Box<str>> = candidates.iter().filter(|room| !is_used(room)).cloned().collect();
-        for room in unused {
-            self.save(&room);
-            if self.overflow.is_served(&room)
-                && self.all.get(&room).is_some_and(RoomSubscription::has_undelivered)
-            {
-                self.overflow.cache.backlog = BacklogScan::default();
-            }
-            self.overflow.cache.served.remove(&room);
-            if must_stay {
-                self.end_cursors(&room);
-            } else {
-                self.unload(&room);
-                self.overflow.cache.loaded.remove(&room);
-            }
+        rooms.iter().filter(|room| !is_used(room)).cloned().collect()
+    }
+
+    /// Stores a subscription and ends its delivery. The scan of the backlog takes it up again, if messages are left.
+    fn stop_serving(&mut self, room: &str) {
+        self.save(room);
+        if self.overflow.is_served(room) && self.all.get(room).is_some_and(RoomSubscription::has_undelivered)
+        {
+            self.overflow.cache.backlog = BacklogScan::default();
         }
-        if must_stay {
+        self.overflow.cache.served.remove(room);
+    }
+
+    fn trim_served(&mut self) {
+        let cache = &self.overflow.cache;
+        // The result of a scan would undo its restart.
+        if cache.served.len() <= SERVED_MAX || matches!(cache.backlog, BacklogScan::Reading) {
             return;
+        }
+        for room in self.unused_of(&cache.served) {
+            self.stop_serving(&room);
+            self.end_cursors(&room);
+        }
+    }
+
+    fn trim_loaded(&mut self) {
+        for room in self.unused_of(&self.overflow.cache.loaded) {
+            self.stop_serving(&room);
+            self.unload(&room);
+            self.overflow.cache.loaded.remove(&room);
         }
         // The rooms of clients would be read again at once.
         let (state, clients, _) = self.split();
