@@ -12,6 +12,7 @@ mod corrections;
 mod declarations;
 mod declared_nicknames;
 mod ended_memberships;
+mod ended_subscriptions;
 mod hidden_members;
 mod imported;
 mod invitations;
