@@ -13,7 +13,7 @@ const WINDOW_INTERVALS: u32 = 16;
 /// The sets in such a window from which traffic is steady: three for four intervals. At that rate, the waiting
 /// saves about a fifth of the commits.
 const STEADY_SETS: usize = 12;
-/// The most by which an interval exceeds two commit times. Larger batches have slower commits, so a plain multiple of
+/// The most by which an interval exceeds that of a single server. Larger batches have slower commits, so a plain multiple of
 /// the commit time would feed on itself.
 const EXTRA_WAIT_MAX: Duration = Duration::from_millis(4);
 /// The number of consecutive waits whose second half brought no set, after which waiting is suspended. Most waits are
@@ -60,7 +60,7 @@ impl GroupCommitPolicy {
     fn interval(&self, commit: Duration) -> Option<Duration> {
         let BatchLimits { busy_sets, interval_commits, interval_max, .. } = self.batching;
         let is_busy = commit.mul_f64(self.window.2 as f64) >= self.window_length().mul_f64(busy_sets);
-        let longest = interval_max.min(commit * 2 + EXTRA_WAIT_MAX);
+        let longest = interval_max.min(commit * BatchLimits::default().interval_commits + EXTRA_WAIT_MAX);
         let by_load = is_busy.then(|| longest.min(commit * interval_commits));
         if self.window.2 >= STEADY_SETS { self.fixed.or(by_load) } else { None }
     }
