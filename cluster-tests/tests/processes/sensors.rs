@@ -155,6 +155,18 @@ fn response(client: &mut TestClient, id: &str) -> Result<Option<TestElement>> {
     }
 }
 
+/// Sends a request without retrying it, and waits for its response.
+fn request_once(client: &mut TestClient, id: &str, content: &str) -> Result<TestElement> {
+    client.try_send(&request(id, content))?;
+    let end = Instant::now() + TIMEOUT;
+    while Instant::now() < end {
+        if let Some(response) = response(client, id)? {
+            return Ok(response);
+        }
+    }
+    Err(format!("nothing came to the request {id}"))
+}
+
 fn is_temporary(error: &TestElement) -> bool {
     error.name == "error" && error.attribute("type") == Some("wait")
 }
@@ -349,16 +361,11 @@ fn retry_after_a_shutdown_stores_one_item() -> Result {
             if is_resumable {
                 client.enable_sm();
             }
-            client.try_send(&request("create", &format!("<create node='{user}'/>")))?;
-            while response(&mut client, "create")?.is_none() {}
             let reading = format!("<publish node='{user}'><item><t xmlns='urn:example'/></item></publish>");
-            client.try_send(&request("reading", &reading))?;
-            loop {
-                if let Some(result) = response(&mut client, "reading")? {
-                    assert_eq!(result.attribute("type"), Some("result"), "{result}");
-                    return Ok((client, result.to_string()));
-                }
-            }
+            request_once(&mut client, "create", &format!("<create node='{user}'/>"))?;
+            let result = request_once(&mut client, "reading", &reading)?;
+            assert_eq!(result.attribute("type"), Some("result"), "{result}");
+            Ok((client, result.to_string()))
         });
         sensors.into_iter().collect::<Result<(Vec<_>, Vec<_>)>>()
     };
