@@ -129,11 +129,16 @@ step "web.md: Devices"
 # The page removes a device that does not exist here.
 bash -ex -c "$(fenced sh web.md "List and remove devices (FAST tokens)" | grep -v 'device remove')"
 
+# restore HEADING BACKUP: follows a recipe of backup.md with this backup.
+restore() {
+    bash -ex -c "$(fenced console backup.md "$1" | sed "s|^ *\$ ||; s|/var/backups/stentor/.*|$2|")"
+}
+
 step "A backup, and back to it"
 chat to-absent
 follow backup.md "Make a backup of the database"
 chat catch-up
-follow backup.md "Restore a backup"
+restore "Restore a backup: go back to yesterday" /var/backups/stentor/monday
 chat catch-up
 
 step "The confined service has made a backup by itself, and an empty server is restored from a later one"
@@ -143,7 +148,13 @@ follow backup.md "Scheduled backups"
 backup=$(stentor backups list | awk 'NR == 2 { print $NF }')
 systemctl stop stentor
 rm -r /var/lib/stentor/{store,secret,uploads}
-bash -ex -c "$(fenced console backup.md "Restore a scheduled backup" | sed "s|^\$ ||; s|/var/backups/stentor/.*|$backup|")"
+chown -R root:root /var/backups/stentor
+restore "Restore a backup: the machine is lost" "$backup"
+chat catch-up
+
+step "The same backup again, on a server that has data"
+rm -r /var/lib/stentor/store.old
+restore "Restore a backup: go back to yesterday" "$backup"
 chat catch-up
 
 . "$HERE/backup-disks.sh"
@@ -260,8 +271,7 @@ alone() {
     wait $server
 }
 
-step "README.md and try.md: the program alone"
-alone "$(grep '^stentor init' "$HERE/README.md")"
+step "try.md: the program alone"
 commands=$(fenced sh try.md "Install only the program")
 # This world's sudo types the passwords.
 alone "$(sed -n '/^stentor init/,/ serve$/p' <<<"$commands")" "$(sed '1,/ serve$/d; s/^/sudo /' <<<"$commands")" >said
