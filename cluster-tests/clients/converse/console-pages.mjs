@@ -8,10 +8,13 @@ export const shows = (page, selector, text) => page.waitForFunction(
 
 // Follows the link or presses the button with this text, by the keyboard.
 export async function press(page, text) {
-  const target = await page.waitForFunction(
-    (text) => [...document.querySelectorAll("main a, main button, header a, header button")].find(
-      (one) => one.textContent.trim() === text), {}, text);
-  await target.focus();
+  // In one step, because a live page replaces the parts that do not have the focus.
+  await page.waitForFunction((text) => {
+    const target = [...document.querySelectorAll("main a, main button, header a, header button")].find(
+      (one) => one.textContent.trim() === text);
+    target?.focus();
+    return target !== undefined;
+  }, {}, text);
   await Promise.all([page.waitForNavigation(), page.keyboard.press("Enter")]);
 }
 
