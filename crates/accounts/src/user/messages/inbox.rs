@@ -359,9 +359,11 @@ impl User {
             }
             // The same write appends the error.
             let Some(mut settled) = self.delivery.remove_rejected(id) else { return };
+            let was_archived = settled.is_archived;
             // Like a refused message to the whole room, a refused private one is in no archive, and so begins no chat.
-            let withdrawn = occupant.filter(|_| settled.is_archived);
-            settled.is_archived &= withdrawn.is_none();
+            if occupant.is_some() {
+                settled.is_archived = false;
+            }
             let dedup_key = settled.dedup_key;
             self.settled.push(settled);
             match reply {
@@ -374,7 +376,7 @@ impl User {
                     }
                 }
             }
-            if let Some(occupant) = withdrawn {
+            if was_archived && let Some(occupant) = occupant {
                 self.emit(now, AccountFact::PrivateMessageRefused(&occupant), effects);
             }
         }

@@ -1,4 +1,4 @@
-//! What a subscriber gets after a subscription has ended, or was renewed.
+//! Message delivery after a room subscription ends or is renewed.
 
 use super::subscribers::{BOB, LAPTOP, NS, chats, logs_in, new_scenario, request, speaks, subscribed, texts};
 use super::{A, B, C, R, administers, configures, join, says};
