@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupMember};
 
+use super::invited_groups::GroupInvitations;
 use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, check_warnings};
 use super::restrictions::{everybody_warning, restricted_groups, wait_for_restriction_of_all};
 use crate::audit::list_addresses;
@@ -449,10 +450,15 @@ impl Operation for Delete {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let stored = context.group(&self.group).await?;
-        let leaving = stored
+        let mut leaving: Vec<MemberChange> = stored
             .members()
-            .map(|(local, member)| MemberChange::leaving(member.to_new_member(local), &self.group));
-        let plan = MemberPlan::new(context, self.group.domain(), leaving.collect()).await?;
+            .map(|(local, member)| MemberChange::leaving(member.to_new_member(local), &self.group))
+            .collect();
+        if stored.head.is_restricted {
+            let invitations = GroupInvitations::read(context, self.group.domain()).await?;
+            leaving.extend(invitations.departures_from(context, &self.group, &stored.head).await?);
+        }
+        let plan = MemberPlan::new(context, self.group.domain(), leaving).await?;
         let warnings = Vec::from_iter(plan.restriction_warning(context).await?);
         check_warnings(self.stop_on_warning, &warnings)?;
         context.change_group(&self.group, self.force && stored.head.is_directory, GroupEdit::Delete).await?;

@@ -10,6 +10,7 @@ use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use super::invitation_list::{all_invitations, query_invitations};
+use super::member_plan::{MemberChange, PlannedPerson, ids};
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};
 
@@ -69,17 +70,22 @@ impl InvitedGroupRecords {
         Ok(Self { host: host.clone(), by_id })
     }
 
+    /// The id and the record of each group of an invitation, without those that were deleted since.
+    fn existing<'a>(
+        &'a self,
+        invitation: &'a InvitationSummary,
+    ) -> impl Iterator<Item = (&'a str, &'a GroupRecord)> {
+        stored_references(invitation).filter_map(|(id, reference)| {
+            let head = self.by_id.get(id)?;
+            is_reference_to(reference, id, head).then_some((id, head))
+        })
+    }
+
     /// The groups of an invitation, without those that were deleted since.
     pub(super) fn groups_of(&self, invitation: &InvitationSummary) -> Vec<InvitedGroup> {
-        let mut groups = Vec::new();
-        for (id, reference) in stored_references(invitation) {
-            if let Some(head) = self.by_id.get(id)
-                && is_reference_to(reference, id, head)
-            {
-                groups.push(InvitedGroup { group: format!("{id}@{}", self.host), name: head.name.clone() });
-            }
-        }
-        groups
+        self.existing(invitation)
+            .map(|(id, head)| InvitedGroup { group: format!("{id}@{}", self.host), name: head.name.clone() })
+            .collect()
     }
 }
 
@@ -96,6 +102,11 @@ fn is_invited_to(invitation: &InvitationSummary, group: &BareJid, head: &GroupRe
     stored_references(invitation).any(|(_, reference)| is_reference_to(reference, id, head))
 }
 
+/// The username that an invitation reserves, or else its id.
+fn invited_name(invitation: &InvitationSummary) -> String {
+    invitation.name.as_ref().unwrap_or(&invitation.id).clone()
+}
+
 impl GroupInvitations {
     pub(super) async fn read(context: &AdminContext, domain: &str) -> OperationResult<Self> {
         let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
@@ -107,7 +118,25 @@ impl GroupInvitations {
     pub(super) fn moving_from(&self, group: &BareJid, head: &GroupRecord) -> impl Iterator<Item = String> {
         let moving =
             self.all.iter().filter(move |invitation| self.can_move && is_invited_to(invitation, group, head));
-        moving.map(|invitation| invitation.name.as_ref().unwrap_or(&invitation.id).clone())
+        moving.map(invited_name)
+    }
+
+    /// The change for each person who is invited to this group, if it is deleted.
+    pub(super) async fn departures_from(
+        mut self,
+        context: &AdminContext,
+        group: &BareJid,
+        head: &GroupRecord,
+    ) -> OperationResult<Vec<MemberChange>> {
+        self.all.retain(|invitation| is_invited_to(invitation, group, head));
+        let records = InvitedGroupRecords::read(context, &self.host, &self.all).await?;
+        let departure = |invitation| {
+            let before: BTreeSet<String> =
+                records.existing(invitation).map(|(id, _)| id.to_owned()).collect();
+            let after = &before - &ids([group]);
+            MemberChange { person: PlannedPerson::Invited(invited_name(invitation)), before, after }
+        };
+        Ok(self.all.iter().map(departure).collect())
     }
 
     /// The warning for moves whose invitations stay behind. `None` if there are none.

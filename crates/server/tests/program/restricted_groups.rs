@@ -65,6 +65,21 @@ fn leaving_the_last_restricted_group_is_reported() {
 }
 
 #[test]
+fn deleting_the_last_restricted_group_of_an_invitation_is_reported() {
+    let console = school();
+    let server = &console.server;
+    let file = "Username,Groups\njuliet,\nann,5a\nbob,5a; choir\ncarl,6a; leavers\ndora,6a; choir\n";
+    apply(server, file, &[]);
+    let deletion = "group delete 6a@example.org --stop-on-warning --yes";
+    assert_fails(server, deletion, "restriction ends for 1 account");
+    assert_fails(server, deletion, "carl@example.org");
+
+    apply(server, &file.replace("carl,6a", "carl,5a"), &[]);
+    assert_succeeds(server, deletion);
+    console.stop(&[]);
+}
+
+#[test]
 fn group_of_everybody_beside_a_restriction_warns_in_either_order() {
     let console = ConsoleFixture::start();
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
