@@ -293,6 +293,11 @@ fn uploads_are_deleted_with_their_account() {
         assert!(added.status.success(), "{added:?}");
         TestClient::online(server, address("files"), &format!("{name}@example.org/a"))
     };
+    let folder = server.folder().join("data/uploads");
+    // A file that is stored during a full scan can count twice.
+    wait_for("the first full scan ends", || {
+        std::fs::read_dir(folder.join("notes/usage")).is_ok_and(|mut notes| notes.next().is_some())
+    });
     let mut tybalt = online(&server, "tybalt");
     let mut paris = online(&server, "paris");
     let mut romeo = online(&server, "romeo");
@@ -300,7 +305,6 @@ fn uploads_are_deleted_with_their_account() {
         [&mut tybalt, &mut paris, &mut romeo].map(|client| upload(&server, client));
     // A hard link keeps the file's time, so that it can be restored with that time below.
     let name = by_command.split('/').nth(2).expect("a name");
-    let folder = server.folder().join("data/uploads");
     let paths = [format!("owners/tybalt@example.org/{name}"), format!("files/{}/{name}", &name[..2])];
     std::fs::hard_link(folder.join(&paths[0]), folder.join("copy")).unwrap();
     assert!(server.command(&["user", "remove", "tybalt@example.org"]).status.success());
@@ -314,8 +318,10 @@ fn uploads_are_deleted_with_their_account() {
     let successor = upload(&server, &mut online(&server, "tybalt"));
     drop((tybalt, paris, romeo));
     let server = server.kill_and_restart();
+    // The count can be right before the scan, if the killed process has recorded it.
+    wait_for("the full scan deletes the file", || !is_served(&server, &by_command));
     wait_for("the files are counted", || server.run_json(&["status"])["uploads"]["used_bytes"] == 10);
-    assert!(!is_served(&server, &by_command) && is_served(&server, &kept) && is_served(&server, &successor));
+    assert!(is_served(&server, &kept) && is_served(&server, &successor));
 }
 
 #[test]
