@@ -83,45 +83,45 @@ impl ComponentAcceptor {
         let mut output = Vec::new();
         let handshake =
             timeout(NEGOTIATION_TIMEOUT, run_handshake(&mut peer_socket, &mut stream, &mut output)).await;
-        let handshake = handshake.unwrap_or(Err(HandshakeError::Unfinished));
-        if let Err(error) = &handshake {
-            error.log(address);
-        }
-        if let Ok((domains, input)) = handshake {
-            if let Some(domain) = domains.first() {
-                auth_guard.record_success(domain, Instant::now());
-                tracing::info!(component = %domain, %address, "a component connected");
+        let (domains, input) = match handshake.unwrap_or(Err(HandshakeError::Unfinished)) {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                error.log(address);
+                let _ = peer_socket.write(&mut output).await;
+                return peer_socket.shut_down().await;
             }
-            let (sender, messages) = channel(COMPONENT_MESSAGES_MAX * domains.len().max(1));
-            // The entities of all the component's domains use this id to choose the same connection for a sender.
-            let mut random = [0; 8];
-            entropy()(&mut random);
-            let connection: Box<str> = format!("{:016x}", u64::from_be_bytes(random)).into();
-            let new_binding = |(index, domain)| {
-                DomainBinding::new(
-                    EntityKey::Domain(domain),
-                    (connection.clone(), address),
-                    index,
-                    sender.clone(),
-                )
-            };
-            let bindings = domains.into_iter().enumerate().map(new_binding).collect::<Option<Vec<_>>>();
-            let Some(bindings) = bindings else { return };
-            drop(sender);
-            let link = ComponentConnection {
-                unbound: bindings.len(),
-                bindings,
-                runtime: &self.runtime,
-                stream,
-                output,
-                early: Vec::new(),
-                inbound: InboundStanzas::new(&self.runtime),
-                presence: ComponentPresenceTracker::default(),
-            };
-            link.run(&mut peer_socket, input, messages).await;
-        } else {
-            let _ = peer_socket.write(&mut output).await;
+        };
+        if let Some(domain) = domains.first() {
+            auth_guard.record_success(domain, Instant::now());
+            tracing::info!(component = %domain, %address, "a component connected");
         }
+        let (sender, messages) = channel(COMPONENT_MESSAGES_MAX * domains.len().max(1));
+        // The entities of all the component's domains use this id to choose the same connection for a sender.
+        let mut random = [0; 8];
+        entropy()(&mut random);
+        let connection: Box<str> = format!("{:016x}", u64::from_be_bytes(random)).into();
+        let new_binding = |(index, domain)| {
+            DomainBinding::new(
+                EntityKey::Domain(domain),
+                (connection.clone(), address),
+                index,
+                sender.clone(),
+            )
+        };
+        let bindings = domains.into_iter().enumerate().map(new_binding).collect::<Option<Vec<_>>>();
+        let Some(bindings) = bindings else { return };
+        drop(sender);
+        let link = ComponentConnection {
+            unbound: bindings.len(),
+            bindings,
+            runtime: &self.runtime,
+            stream,
+            output,
+            early: Vec::new(),
+            inbound: InboundStanzas::new(&self.runtime),
+            presence: ComponentPresenceTracker::default(),
+        };
+        link.run(&mut peer_socket, input, messages).await;
         peer_socket.shut_down().await;
         drop(guard);
     }
