@@ -7,12 +7,12 @@ use stentor_engine::{Effects, StoreQuery, StoredRecord};
 
 /// When an account was created. Its times are in milliseconds since 1970 UTC.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct CreationRecord {
     v: u8,
-    /// The time of the creation. Zero if it is not on record.
+    /// The time of the creation.
     pub at: u64,
     /// 1, or absent in the record of an early version.
+    #[serde(default)]
     services: u8,
     /// When an earlier account with this name was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
