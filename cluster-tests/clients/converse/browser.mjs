@@ -5,8 +5,9 @@ import { DEADLINE } from "../common.mjs";
 const pages = [];
 let browser;
 
-// A new page. `requests` collects the addresses that it asks for, and `sent` what it writes to its WebSocket.
-export async function blank() {
+// A new page, with the storage of `context` if that is given. `requests` collects the addresses that it asks for, and `sent` what it
+// writes to its WebSocket.
+export async function blank(context) {
   browser ??= await puppeteer.launch({
     executablePath: "/usr/bin/chromium",
     headless: true,
@@ -19,7 +20,7 @@ export async function blank() {
       "--host-resolver-rules=MAP * ~NOTFOUND,EXCLUDE 127.*",
     ],
   });
-  const context = await browser.createBrowserContext();
+  context ??= await browser.createBrowserContext();
   const page = await context.newPage();
   page.setDefaultTimeout(DEADLINE);
   await page.setViewport({ width: 1100, height: 750 });

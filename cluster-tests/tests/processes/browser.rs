@@ -32,6 +32,12 @@ fn page_shows_announcements_and_names() {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn page_follows_changes_of_groups_while_it_is_closed() {
+    in_browser("turnover.mjs");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn administrator_invites_resets_and_bans() {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));

@@ -92,14 +92,26 @@ function ignoreServerAsContact(api) {
   };
 }
 
-// Converse looks an occupant up only by its id, which the list of members lacks. So a member who joins later is shown twice.
-function showMembersOnce(_api, { exports }) {
-  const { prototype } = exports.MUC;
-  const { updateOccupantsOnPresence } = prototype;
-  prototype.updateOccupantsOnPresence = function (presence) {
-    const jid = presence.occupant_id && presence.jid && Strophe.getBareJidFromJid(presence.jid);
-    if (jid) this.occupants.find((member) => member.get("jid") === jid && !member.get("occupant_id"))?.destroy();
-    return updateOccupantsOnPresence.call(this, presence);
+// Converse looks an occupant up only by its id, which the list of members lacks. So a member who joins later, or who is the author of
+// an archived message, is shown twice.
+function showMembersOnce(api) {
+  api.listen.on("chatRoomInitialized", ({ occupants }) => occupants.on("add change:jid", (occupant) => {
+    const jid = occupant.get("occupant_id") && Strophe.getBareJidFromJid(occupant.get("jid"));
+    const member = jid && occupants.find((other) => other.get("jid") === jid && !other.get("occupant_id"));
+    if (!member) return;
+    const affiliation = occupant.get("affiliation") ?? member.get("affiliation");
+    member.destroy();
+    occupant.save({ affiliation });
+  }));
+}
+
+// Converse drops the contacts that a whole roster lacks only if it has not named a version. Otherwise they stay for ever.
+function dropFormerContacts(_api, { exports }) {
+  const { prototype } = exports.RosterContacts;
+  const { fetchFromServer } = prototype;
+  prototype.fetchFromServer = function () {
+    this.data.unset("version");
+    return fetchFromServer.call(this);
   };
 }
 
@@ -150,7 +162,16 @@ function refreshNames(api, { state }) {
 
 // A group's room comes and goes with its bookmark (XEP-0402). Converse reads that node, but asks only for the events of an older one,
 // and ignores removals.
-function followBookmarks(api, { state }) {
+function followBookmarks(api, { exports, state }) {
+  // The removal may have happened while the page was closed.
+  const { prototype } = exports.Bookmarks;
+  const { onBookmarksReceived } = prototype;
+  prototype.onBookmarksReceived = async function (...response) {
+    await onBookmarksReceived.apply(this, response);
+    await api.waitUntil("chatBoxesFetched");
+    for (const room of state.chatboxes.filter((room) => room.get("bookmarked") && !this.get(room.get("jid")))) await room.close();
+  };
+
   async function onEvent(message) {
     const isOwn = message.getAttribute("from") === state.session.get("bare_jid");
     const removals = sizzle(`items[node="${Strophe.NS.BOOKMARKS2}"] retract`, message);
@@ -185,8 +206,8 @@ function preferNames(_api, { exports }) {
 converse.plugins.add("stentor", {
   initialize() {
     const adaptations = [
-      showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, ignoreServerAsContact, showMembersOnce, omitKeyZero,
-      refreshNames, followBookmarks, preferNames,
+      showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, ignoreServerAsContact, showMembersOnce,
+      dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames,
     ];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },
