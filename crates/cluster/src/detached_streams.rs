@@ -228,15 +228,18 @@ mod tests {
         let management =
             StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max, unmanaged: 0 };
         let snapshot = ResourceSnapshot { management: Some(management), ..ResourceSnapshot::default() };
-        Attachment::resumed(&ResumedStream {
-            attachment: 1,
-            jid: attach(1).jid,
-            snapshot: Box::new(snapshot),
-            handled: 0,
-            acknowledged: StanzaCounter(0),
-            resend: Vec::new(),
-            delivered: Vec::new(),
-        })
+        Attachment::resumed(
+            &ResumedStream {
+                attachment: 1,
+                jid: attach(1).jid,
+                snapshot: Box::new(snapshot),
+                handled: 0,
+                acknowledged: StanzaCounter(0),
+                resend: Vec::new(),
+                delivered: Vec::new(),
+            },
+            0,
+        )
     }
 
     #[test]

@@ -65,7 +65,14 @@ struct ManagedStream {
     stream: Option<StreamId>,
     /// The number of inbound stanzas before `<enable/>`, which the stream's counter leaves out.
     unmanaged: u64,
-    copies: UnackedQueue<OutboundCopy>,
+    copies: UnackedQueue<SentCopy>,
+}
+
+#[derive(Debug)]
+struct SentCopy {
+    copy: OutboundCopy,
+    /// In milliseconds since 1970 UTC.
+    sent_at: u64,
 }
 
 /// The state that a session keeps for its resource.
@@ -104,11 +111,11 @@ impl Attachment {
         }
     }
 
-    /// The attachment of a resumed stream. Stanzas that the client has not acknowledged count as sent.
-    pub fn resumed(resumed: &ResumedStream) -> Self {
+    /// The attachment of a resumed stream. Stanzas that the client has not acknowledged count as sent at `unix`.
+    pub fn resumed(resumed: &ResumedStream, unix: u64) -> Self {
         let mut copies = UnackedQueue::starting_at(resumed.acknowledged);
         for copy in &resumed.resend {
-            copies.push(copy.clone(), copy.stanza.len());
+            copies.push(SentCopy { copy: copy.clone(), sent_at: unix }, copy.stanza.len());
         }
         let snapshot = |StreamManagementSnapshot { stream, unmanaged, .. }| ManagedStream {
             stream: Some(stream),
@@ -230,8 +237,8 @@ impl Attachment {
     }
 
     /// Counts a stanza to the client, and keeps a copy. `entry` is its log entry, if it has one. The log has no entry
-    /// before `waiting` any more.
-    pub fn on_sent(&mut self, stanza: &Bytes, entry: Option<LogId>, waiting: LogId) {
+    /// before `waiting` any more. `unix` is the current time.
+    pub fn on_sent(&mut self, stanza: &Bytes, entry: Option<LogId>, waiting: LogId, unix: u64) {
         while self.delivered.pop_front_if(|delivered| *delivered < waiting).is_some() {}
         self.snapshot.log_position = self.snapshot.log_position.max(entry.unwrap_or_default());
         if let Some(room_cursors) = &mut self.room_cursors {
@@ -239,7 +246,8 @@ impl Attachment {
         }
         match (&mut self.managed, entry) {
             (Some(managed), _) => {
-                managed.copies.push(OutboundCopy { stanza: stanza.clone(), entry }, stanza.len());
+                let copy = OutboundCopy { stanza: stanza.clone(), entry };
+                managed.copies.push(SentCopy { copy, sent_at: unix }, stanza.len());
             }
             (None, Some(entry)) => self.record_delivered(entry),
             (None, None) => {}
@@ -260,7 +268,7 @@ impl Attachment {
     pub fn on_ack(&mut self, h: StanzaCounter) -> Result<(), StreamManagementError> {
         let Some(managed) = &mut self.managed else { return Ok(()) };
         let mut taken = Vec::new();
-        managed.copies.acknowledge(h, |copy| taken.extend(copy.entry))?;
+        managed.copies.acknowledge(h, |sent| taken.extend(sent.copy.entry))?;
         for entry in taken {
             self.record_delivered(entry);
         }
@@ -294,7 +302,8 @@ impl Attachment {
             // The lost user had enabled stream management, but its response did not arrive. The request is retried.
             snapshot.management = None;
         }
-        Some(FromSession::Attach(Box::new(SessionHandover {
+        let unacknowledged = || copies.into_iter().flat_map(UnackedQueue::iter);
+        let mut handover = SessionHandover {
             attachment: self.number,
             jid: self.jid.clone(),
             peer,
@@ -302,9 +311,11 @@ impl Attachment {
             confirmed: self.confirmed,
             unconfirmed,
             acknowledged: copies.map_or_else(StanzaCounter::default, UnackedQueue::acknowledged),
-            unacknowledged: copies.into_iter().flat_map(UnackedQueue::iter).cloned().collect(),
+            unacknowledged: unacknowledged().map(|sent| sent.copy.clone()).collect(),
             delivered: self.delivered.iter().copied().collect(),
-        })))
+        };
+        handover.set_send_times(unacknowledged().map(|sent| sent.sent_at));
+        Some(FromSession::Attach(Box::new(handover)))
     }
 
     /// The user has attached the session again, under this number. It has handled all inbound stanzas up to

@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCounter};
 
+/// The resource property in which a session hands over the times of its unacknowledged stanzas.
+const SEND_TIMES_PROPERTY: &str = "sent";
+
 /// The state of a resource that a user needs to continue with it. Copies share their data.
 #[derive(Clone, Debug, Default)]
 pub struct ResourceSnapshot {
@@ -118,6 +121,22 @@ impl SessionHandover {
     pub fn is_silent(&self) -> bool {
         let received = self.confirmed.saturating_add(self.unconfirmed.len() as u64);
         is_client_silent(received, self.snapshot.management.is_some())
+    }
+
+    /// Records when each of the unacknowledged stanzas was sent, in milliseconds since 1970 UTC.
+    pub(crate) fn set_send_times(&mut self, times: impl Iterator<Item = u64>) {
+        let times: Vec<String> = times.map(|time| time.to_string()).collect();
+        let value = (!times.is_empty()).then(|| format!("{}:{}", self.acknowledged, times.join(" ")));
+        self.snapshot.properties.set(SEND_TIMES_PROPERTY, value.as_deref());
+    }
+
+    /// Removes the times at which the unacknowledged stanzas were sent, and returns them. They are empty in a handover
+    /// from a user, or from a session of 0.3.0.
+    pub fn take_send_times(&mut self) -> Vec<u64> {
+        let Some(value) = self.snapshot.properties.take(SEND_TIMES_PROPERTY) else { return Vec::new() };
+        // A user of 0.3.0 passes the property on, also when it is about stanzas that were acknowledged since.
+        let times = value.strip_prefix(&format!("{}:", self.acknowledged)).unwrap_or_default();
+        times.split(' ').map_while(|time| time.parse().ok()).collect()
     }
 }
 

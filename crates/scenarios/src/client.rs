@@ -19,7 +19,7 @@ pub struct TestClient {
 
 impl TestClient {
     /// Handles a message from the user entity. Returns the session's response.
-    pub fn handle(&mut self, message: ToSession) -> Option<FromSession> {
+    pub fn handle(&mut self, message: ToSession, unix: u64) -> Option<FromSession> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         if self.pending_request.as_ref().is_some_and(|request| request.is_answered_by(&message)) {
             self.pending_request = None;
@@ -32,7 +32,7 @@ impl TestClient {
                 self.received.push(format!("no resource: {}", error.condition.name()))
             }
             ToSession::Resumed(resumed) => {
-                let attached = Attachment::resumed(&resumed);
+                let attached = Attachment::resumed(&resumed, unix);
                 let h = attached.handled();
                 let acknowledged = resumed.acknowledged;
                 self.received.push(format!("resumed, handled {h}, acknowledged {acknowledged}"));
@@ -49,7 +49,7 @@ impl TestClient {
             }
             ToSession::Outbound { attachment, stanza, entry, waiting } => {
                 assert_eq!(attachment, self.attached().number());
-                self.attached().on_sent(&stanza, entry, waiting);
+                self.attached().on_sent(&stanza, entry, waiting, unix);
                 self.received.push(text(&stanza));
             }
             ToSession::End(error) => {

@@ -226,7 +226,7 @@ impl SimSession {
                 let Some(attached) = self.attachment.as_mut().filter(|a| a.number() == attachment) else {
                     return;
                 };
-                attached.on_sent(&stanza, entry, waiting);
+                attached.on_sent(&stanza, entry, waiting, sim.time().unix);
                 if !attached.is_managed() {
                     sim.history.handed_over(&stanza);
                 }
@@ -252,7 +252,7 @@ impl SimSession {
             ToSession::Resumed(resumed) => {
                 self.is_waiting = false;
                 sim.check_still_bound(self.client, self.requested_at);
-                let attached = Attachment::resumed(&resumed);
+                let attached = Attachment::resumed(&resumed, sim.time().unix);
                 self.write(FromServer::Resumed(attached.handled()), sim);
                 self.attachment = Some(attached);
                 for copy in resumed.resend {

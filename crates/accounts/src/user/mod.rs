@@ -65,7 +65,7 @@ pub(crate) use iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, re
 pub(crate) use listener::{
     AccountListener, GroupMemberships, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
-pub(crate) use messages::is_marker;
+pub(crate) use messages::{is_marker, sender_ids};
 pub(crate) use notifications::ACK_TIMEOUT;
 pub(crate) use reach::named_author;
 pub(crate) use received::FilterStep;

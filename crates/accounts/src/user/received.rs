@@ -7,12 +7,12 @@ use super::iq::RequestOrigin;
 use super::messages::{AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery};
 use super::sessions::StanzaSource;
 use super::{AccountFact, FilterStage, User};
+use crate::user::messages::must_store;
 use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{Effects, ForwardOutcome, Now};
 use stentor_entity_core::delivery::DedupKey;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
-use stentor_entity_core::stanza::xep_0334_hints;
 use stentor_xmpp::{IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaKind, ns};
 
 /// A stanza from another entity.
@@ -290,7 +290,7 @@ impl User {
             DeliveryDecision::Reject => return rejected(StanzaCondition::ServiceUnavailable),
             DeliveryDecision::Ignore => return ForwardOutcome::Accepted,
             // A text must not disappear silently. A typing notice may.
-            DeliveryDecision::Offline if !xep_0334_hints::must_store(stanza) => {
+            DeliveryDecision::Offline if !must_store(stanza) => {
                 let has_text = stanza.has_child("body", ns::CLIENT);
                 return if has_text {
                     rejected(StanzaCondition::ServiceUnavailable)
@@ -325,11 +325,8 @@ impl User {
             return ForwardOutcome::Accepted;
         }
         let bytes = stanza.to_bytes();
-        let source = if xep_0334_hints::must_store(stanza) {
-            StanzaSource::Memory(Arc::default())
-        } else {
-            StanzaSource::Transient
-        };
+        let source =
+            if must_store(stanza) { StanzaSource::Memory(Arc::default()) } else { StanzaSource::Transient };
         match index {
             Some(named) => self.deliver_transient(named, stanza, bytes, source, effects),
             None => {

@@ -100,7 +100,7 @@ fn session_hands_over_its_copies_and_counts() {
     attachment.receive(stanzas(3));
     attachment.confirmed(3);
     for (text, entry) in [("one", Some(4)), ("two", None), ("three", Some(6)), ("four", Some(9))] {
-        attachment.on_sent(&Bytes::from_static(text.as_bytes()), entry.map(LogId), LogId(0));
+        attachment.on_sent(&Bytes::from_static(text.as_bytes()), entry.map(LogId), LogId(0), 0);
     }
     attachment.on_ack(StanzaCounter(2)).expect("it was sent");
     let handover = attach(&attachment).expect("it is managed");
@@ -116,7 +116,7 @@ fn session_hands_over_its_copies_and_counts() {
     attachment.on_attached(12, 4);
     assert_eq!((attachment.number(), attachment.handled()), (12, StanzaCounter(2)));
     // Once the session knows that an entry has left the log, it does not name the entry again.
-    attachment.on_sent(&Bytes::from_static(b"five"), Some(LogId(10)), LogId(5));
+    attachment.on_sent(&Bytes::from_static(b"five"), Some(LogId(10)), LogId(5), 0);
     assert_eq!(attach(&attachment).expect("it is managed").delivered, []);
 }
 
@@ -150,11 +150,11 @@ fn pending_enable_request_is_retried() {
 #[test]
 fn acknowledging_unsent_stanzas_fails() {
     let mut attachment = attachment();
-    attachment.on_sent(&Bytes::from_static(b"before"), None, LogId(0));
+    attachment.on_sent(&Bytes::from_static(b"before"), None, LogId(0), 0);
     attachment.enable(StreamId(7), true, None);
     attachment.on_enabled(None);
-    attachment.on_sent(&Bytes::from_static(b"one"), None, LogId(0));
-    attachment.on_sent(&Bytes::from_static(b"three"), None, LogId(0));
+    attachment.on_sent(&Bytes::from_static(b"one"), None, LogId(0), 0);
+    attachment.on_sent(&Bytes::from_static(b"three"), None, LogId(0), 0);
     assert_eq!(attachment.unacknowledged(), (2, 8));
     assert!(attachment.on_ack(StanzaCounter(3)).is_err());
     assert!(attachment.on_ack(StanzaCounter(1)).is_ok());
@@ -166,19 +166,22 @@ fn resumed_stream_continues_its_counts() {
     let jid = FullJid::parse("a@example.org/x").expect("an address");
     let snapshot =
         StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 4 };
-    let mut attachment = Attachment::resumed(&ResumedStream {
-        attachment: 2,
-        jid,
-        snapshot: Box::new(ResourceSnapshot {
-            management: Some(snapshot),
-            is_interested: true,
-            ..ResourceSnapshot::default()
-        }),
-        handled: 10,
-        acknowledged: StanzaCounter(20),
-        resend: vec![copy("again", None)],
-        delivered: vec![LogId(3)],
-    });
+    let mut attachment = Attachment::resumed(
+        &ResumedStream {
+            attachment: 2,
+            jid,
+            snapshot: Box::new(ResourceSnapshot {
+                management: Some(snapshot),
+                is_interested: true,
+                ..ResourceSnapshot::default()
+            }),
+            handled: 10,
+            acknowledged: StanzaCounter(20),
+            resend: vec![copy("again", None)],
+            delivered: vec![LogId(3)],
+        },
+        0,
+    );
     assert_eq!(attachment.handled(), StanzaCounter(6));
     assert_eq!(first(&attachment.receive(stanzas(1))), 11);
     assert!(attachment.on_ack(StanzaCounter(22)).is_err());

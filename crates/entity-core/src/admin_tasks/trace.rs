@@ -125,11 +125,6 @@ pub fn describe_error(error: &StanzaError, is_local: bool) -> String {
     }
 }
 
-/// Describes the error in an error stanza. The text of another server's error is left out.
-pub fn describe_error_stanza(stanza: &Stanza, is_local: bool) -> String {
-    describe_error(&stanza.error().unwrap_or_else(|| StanzaCondition::UndefinedCondition.into()), is_local)
-}
-
 impl TraceView {
     /// The view with the newest of these events. `is_truncated`: the log has older ones.
     pub fn from_events(trace: &TraceCommand, mut events: Vec<TraceEvent>, is_truncated: bool) -> Self {

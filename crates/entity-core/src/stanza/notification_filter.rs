@@ -48,13 +48,6 @@ pub fn retracted_id(message: &Stanza) -> Option<String> {
     Some(message.child("retract", ns::RETRACT)?.attribute("id")?.to_owned())
 }
 
-/// The ids that the sender has given to a message. A correction, a retraction or a read marker can name either.
-pub fn sender_ids(message: &Stanza) -> Vec<String> {
-    let origin = message.child("origin-id", ns::STANZA_IDS);
-    let origin_id = origin.as_ref().and_then(|origin| origin.attribute("id"));
-    message.id().into_iter().chain(origin_id).map(str::to_owned).collect()
-}
-
 /// True if a room has marked a message as old (XEP-0045 7.2.14). A delay by anybody else only says that the message was
 /// sent late.
 pub fn is_room_history(message: &Stanza) -> bool {

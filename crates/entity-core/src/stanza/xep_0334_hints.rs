@@ -2,13 +2,7 @@
 //! for users who are offline. Not here: `<no-copy/>`, which is about carbons (XEP-0280), and `<no-permanent-store/>`,
 //! which is about archives (XEP-0313). A message with the latter may wait until a client has it (3.3).
 
-use stentor_xmpp::{MessageType, Stanza, ns};
-
-/// True if a message must be stored for users who are offline, and so must not be lost. These are chat and normal
-/// messages that are [storable](is_storable).
-pub fn must_store(stanza: &Stanza) -> bool {
-    matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal) && is_storable(stanza)
-}
+use stentor_xmpp::{Stanza, ns};
 
 /// True if a message has more content than a typing notice (XEP-0085 5.4), and may be stored.
 pub fn is_storable(stanza: &Stanza) -> bool {

@@ -19,7 +19,7 @@ impl Session {
                 else {
                     return;
                 };
-                attached.on_sent(&stanza, entry, waiting);
+                attached.on_sent(&stanza, entry, waiting, stentor_runtime::now().unix);
                 self.outbound += 1;
                 self.unreported_bytes += stanza.len();
                 self.borrow_output();
@@ -90,7 +90,7 @@ impl Session {
                 self.needs_poll = true;
             }
             ToSession::Resumed(resumed) => {
-                let attached = Attachment::resumed(&resumed);
+                let attached = Attachment::resumed(&resumed, stentor_runtime::now().unix);
                 stream.on_resumed(attached.jid(), attached.handled().0, output);
                 self.attachment = Some(attached);
                 stentor_runtime::increment(RuntimeCounter::Resumed, 1);

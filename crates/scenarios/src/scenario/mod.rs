@@ -508,7 +508,7 @@ impl Scenario {
                     self.to_components.push(message);
                     return;
                 };
-                if let Some(event) = client.handle(message) {
+                if let Some(event) = client.handle(message, self.now.unix) {
                     self.events.push_back((client.key.clone(), EntityEvent::Session(session, event)));
                 }
             }

@@ -113,7 +113,7 @@ impl Scenario {
     /// The client's session is asked to attach, and does so.
     pub fn attaches(&mut self, client: &str) {
         let client = self.clients.get_mut(client).unwrap();
-        let attach = client.handle(ToSession::Reattach).expect("it is attached");
+        let attach = client.handle(ToSession::Reattach, self.now.unix).expect("it is attached");
         let key = client.key.clone();
         let session = client.session;
         self.dispatch(key, EntityEvent::Session(session, attach));

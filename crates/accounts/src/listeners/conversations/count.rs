@@ -6,6 +6,7 @@
 
 use super::ConversationView;
 use super::records::ChatRecord;
+use crate::user::sender_ids;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, LogRow};
 use stentor_entity_core::archive::ArchiveIdCipher;
@@ -13,7 +14,7 @@ use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::stanza::message_kind::read_marker_id;
 use stentor_entity_core::stanza::notification_filter::{
-    corrected_id, is_mediated_invitation, message_notification_kind, retracted_id, sender_ids,
+    corrected_id, is_mediated_invitation, message_notification_kind, retracted_id,
 };
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, MessageType, Stanza, ns};

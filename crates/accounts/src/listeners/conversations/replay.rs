@@ -23,21 +23,18 @@ impl ConversationView<'_> {
     /// A client's reply skips nothing at once. An app may send it right after its login, and still has to get the
     /// messages that arrived since it read the archive.
     pub(super) fn track_reading(&mut self, fact: AccountFact<'_>) {
-        let is_relevant = matches!(
-            fact,
-            AccountFact::Sent { .. }
-                | AccountFact::ItemPublished { node: ns::DISPLAYED, .. }
-                | AccountFact::ClientDetached { .. }
-        );
-        if !is_relevant || self.replays_read() {
-            return;
-        }
         match fact {
-            AccountFact::Sent { message, .. } if is_reply(message) || read_marker_id(message).is_some() => {
+            AccountFact::Sent { message, .. }
+                if !self.replays_read() && (is_reply(message) || read_marker_id(message).is_some()) =>
+            {
                 self.start_list()
             }
-            AccountFact::ItemPublished { .. } => self.start_list(),
-            AccountFact::ClientDetached { .. } if self.is_list_behind() => self.refresh_now(None),
+            AccountFact::ItemPublished { node: ns::DISPLAYED, .. } if !self.replays_read() => {
+                self.start_list()
+            }
+            AccountFact::ClientDetached { .. } if !self.replays_read() && self.is_list_behind() => {
+                self.refresh_now(None)
+            }
             _ => {}
         }
     }

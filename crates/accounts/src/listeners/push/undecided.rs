@@ -9,13 +9,12 @@
 use super::PushView;
 use super::notification::{Notification, WakeTrigger};
 use crate::user::ACK_TIMEOUT;
-use crate::user::Resource;
+use crate::user::{Resource, sender_ids};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use stentor_engine::StreamId;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::stanza::notification_filter::sender_ids;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCounter};
 

@@ -10,7 +10,7 @@ use crate::user::{
 use drops::{DROPS_RECORD, RecentDrops};
 use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::trace::{
-    DeliveryState, TraceCommand, TraceDirection, TraceEvent, TraceView, describe_error, describe_error_stanza,
+    DeliveryState, TraceCommand, TraceDirection, TraceEvent, TraceView, describe_error,
 };
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
@@ -111,7 +111,8 @@ impl AccountTraceView<'_> {
         }
         let state = match direction {
             TraceDirection::Bounced => {
-                DeliveryState::Refused(describe_error_stanza(stanza, self.hosts().serves(peer.domain())))
+                let error = stanza.error().unwrap_or_else(|| StanzaCondition::UndefinedCondition.into());
+                DeliveryState::Refused(describe_error(&error, self.hosts().serves(peer.domain())))
             }
             TraceDirection::Sent | TraceDirection::Received => self.delivery_state(direction, id),
         };

@@ -4,6 +4,7 @@
 //! XEP-0313 has no such request, and that of XEP-0136 is deprecated and needs its collections. Clients therefore send
 //! Metronome's `<purge/>`, which was made for these archives and names a chat or a message.
 
+use super::sender_ids;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, exclusive, respond_with};
 use crate::user::{AccountFact, User};
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ use stentor_entity_core::archive::aliases;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeleteArchivedResponse, DeletionTarget};
-use stentor_entity_core::stanza::notification_filter::{corrected_id, retracted_id, sender_ids};
+use stentor_entity_core::stanza::notification_filter::{corrected_id, retracted_id};
 use stentor_entity_core::state::stored::{self, ROWS_MAX};
 use stentor_xmpp::{IqType, Jid, Stanza, StanzaCondition, StanzaError};
 

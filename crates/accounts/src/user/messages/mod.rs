@@ -27,9 +27,11 @@ pub(crate) use deletion::DeletedRange;
 pub(crate) use inbox::{DELIVERED_RECORD, Inbox};
 pub(crate) use last_items::LatestNotifications;
 pub(crate) use overflow::is_marker;
-pub(crate) use rfc_6121_delivery::{AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery};
+pub(crate) use rfc_6121_delivery::{
+    AccountAvailability, AddressMatch, DeliveryDecision, decide_delivery, must_store,
+};
 pub(crate) use stranded::StrandedScope;
 pub(crate) use xep_0280_carbons::{FEATURE as CARBONS, UncopiedMessages};
 pub(crate) use xep_0313_archive::FEATURE as ARCHIVE;
-pub(crate) use xep_0359_stanza_ids::FEATURE as STANZA_IDS;
+pub(crate) use xep_0359_stanza_ids::{FEATURE as STANZA_IDS, sender_ids};
 pub(crate) use xep_0441_preferences::{ArchivePreferences, FEATURE as ARCHIVE_PREFERENCES, PREFERENCES};

@@ -1,7 +1,14 @@
 //! RFC 6121 section 8.5: what a server does with a stanza for a local account. Its table 1, and the rules for
 //! presence and iq around it.
 
-use stentor_xmpp::MessageType;
+use stentor_entity_core::stanza::xep_0334_hints::is_storable;
+use stentor_xmpp::{MessageType, Stanza};
+
+/// True if a message must be stored for users who are offline, and so must not be lost. These are chat and normal
+/// messages that are [storable](is_storable).
+pub(crate) fn must_store(stanza: &Stanza) -> bool {
+    matches!(stanza.message_type(), MessageType::Chat | MessageType::Normal) && is_storable(stanza)
+}
 
 /// How the stanza is addressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

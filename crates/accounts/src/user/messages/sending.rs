@@ -1,5 +1,6 @@
 //! The single path by which an account sends a message: for its clients, for a backend by the API, and for a component.
 
+use super::must_store;
 use crate::user::feature::StanzaDirection;
 use crate::user::iq::RequestOrigin;
 use crate::user::{AccountFact, User};
@@ -164,7 +165,7 @@ impl User {
 
     /// True if a message of one of the user's clients is stored until it has arrived.
     pub(crate) fn should_store(&self, stanza: &Stanza) -> bool {
-        self.stores_messages() && xep_0334_hints::must_store(stanza)
+        self.stores_messages() && must_store(stanza)
     }
 
     /// True if a message is for everybody in a room that stores it. Only a client can be in a room of another

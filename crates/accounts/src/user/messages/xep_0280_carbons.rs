@@ -5,6 +5,7 @@
 //! client asks the archive for everything after its last message. So it would never get an earlier one that was not
 //! copied.
 
+use super::must_store;
 use crate::user::User;
 use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDirection};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
@@ -12,7 +13,6 @@ use crate::user::sessions::Resource;
 use std::collections::VecDeque;
 use stentor_engine::Effects;
 use stentor_entity_core::delivery::{DedupKey, exchange_key};
-use stentor_entity_core::stanza::xep_0334_hints::must_store;
 use stentor_entity_core::state::lazy_box::ConstEmpty;
 use stentor_xml::Element;
 use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaCondition, StanzaKind, ns};

@@ -6,6 +6,7 @@
 //! `service-unavailable`, as for an address without an account (RFC 6121 8.5.1). So nobody learns who has an account.
 
 use super::deletion::{self, DELETED_RECORD, PURGE_NS};
+use super::must_store;
 use super::xep_0441_preferences::preferences;
 use crate::user::feature::{IqTarget, MessageHandling, ProtocolFeature, StanzaDirection};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, RequestOrigin, exclusive};
@@ -184,8 +185,7 @@ impl User {
     /// 6.1.1: whether a message is archived. This holds for messages with content, and for errors to the account's
     /// own messages. A message that must not be stored permanently still waits for its recipient (XEP-0334 3.2).
     fn is_archived(&self, direction: StanzaDirection, stanza: &Stanza) -> bool {
-        let is_reliable =
-            stentor_entity_core::stanza::xep_0334_hints::must_store(stanza) || stanza.is_error();
+        let is_reliable = must_store(stanza) || stanza.is_error();
         let other = if direction == StanzaDirection::Sent { stanza.to() } else { stanza.from() };
         is_reliable
             && !stanza.has_child("no-permanent-store", ns::HINTS)

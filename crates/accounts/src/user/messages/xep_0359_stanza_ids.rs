@@ -6,7 +6,7 @@ use crate::user::feature::ProtocolFeature;
 use stentor_engine::LogId;
 use stentor_entity_core::delivery::DedupKey;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
-use stentor_xmpp::{Jid, ns};
+use stentor_xmpp::{Jid, Stanza, ns};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
     server_features: &[ns::STANZA_IDS],
@@ -22,6 +22,13 @@ pub(crate) struct MucPrivateMessage {
     /// Identifies the message.
     dedup_key: DedupKey,
     id: LogId,
+}
+
+/// The ids that the sender has given to a message. A correction, a retraction or a read marker can name either.
+pub(crate) fn sender_ids(message: &Stanza) -> Vec<String> {
+    let origin = message.child("origin-id", ns::STANZA_IDS);
+    let origin_id = origin.as_ref().and_then(|origin| origin.attribute("id"));
+    message.id().into_iter().chain(origin_id).map(str::to_owned).collect()
 }
 
 impl User {

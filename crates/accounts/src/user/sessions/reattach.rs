@@ -9,9 +9,11 @@ use super::replay::InboundReplay;
 use super::resource::{DeliveryMode, Resource, StreamManagementState};
 use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::user::load::epoch_of;
+use crate::user::messages::must_store;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use std::collections::VecDeque;
+use std::iter::repeat;
 use std::sync::Arc;
 use stentor_engine::limits::{ENTITY_EVENTS_MAX, TAKEOVER_ATTACH_TIMEOUT};
 use stentor_engine::{
@@ -20,7 +22,6 @@ use stentor_engine::{
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::id_timestamp;
-use stentor_entity_core::stanza::xep_0334_hints;
 use stentor_xmpp::{Stanza, StanzaCounter, StreamCondition, StreamError, UnackedQueue, ns};
 
 /// The maximum number of sessions that were asked to attach, and have not. A session that drops out of this list is
@@ -209,7 +210,7 @@ impl User {
         &mut self,
         now: Now,
         session: SessionKey,
-        handover: SessionHandover,
+        mut handover: SessionHandover,
         effects: &mut Effects,
     ) -> RestoredAttachment {
         let mut refuse = |condition: StreamCondition| {
@@ -267,6 +268,7 @@ impl User {
         let attachment = self.next_attachment();
         let has_sent = !handover.is_silent();
         let is_silent = !has_sent || awaits_first_ack(&handover);
+        let send_times = handover.take_send_times();
         let mut resource = Resource::new(handover.jid, Some(session), attachment, now.unix);
         resource.original_attachment = handover.attachment;
         resource.is_silent = is_silent;
@@ -292,8 +294,9 @@ impl User {
                 management.recorded = ended_stream.recorded;
                 management.superseded_by = ended_stream.superseded_by;
             }
-            management.queue =
-                self.restore_queue(now, now.unix, handover.acknowledged, handover.unacknowledged);
+            let copies =
+                handover.unacknowledged.into_iter().zip(send_times.into_iter().chain(repeat(now.unix)));
+            management.queue = self.restore_queue(now, handover.acknowledged, copies);
             // Stanzas that were handled according to the store must not be handled again: `h` never decreases.
             resource.handled = resource.handled.max(managed.unmanaged + management.durable);
             resource.management = Some(Box::new(management));
@@ -331,16 +334,16 @@ impl User {
     /// The stanzas that a client has not acknowledged. An entry that is not in the log any more was settled by
     /// another client. It still counts as a log entry.
     ///
-    /// An entry's id has its time. The other stanzas count as queued at `stored_at`, in milliseconds since 1970 UTC.
+    /// Each copy comes with the time at which it was queued, in milliseconds since 1970 UTC. For an entry, the time in
+    /// its id counts.
     pub(crate) fn restore_queue(
         &mut self,
         now: Now,
-        stored_at: u64,
         start: StanzaCounter,
-        copies: Vec<OutboundCopy>,
+        copies: impl Iterator<Item = (OutboundCopy, u64)>,
     ) -> UnackedQueue<UnackedStanza> {
         let mut queue = UnackedQueue::starting_at(start);
-        for OutboundCopy { stanza: bytes, entry } in copies {
+        for (OutboundCopy { stanza: bytes, entry }, queued_at) in copies {
             let source = match entry {
                 Some(entry) => {
                     self.hold_entry(entry);
@@ -349,7 +352,7 @@ impl User {
                 None if is_storable_message(&bytes, &self.hosts) => StanzaSource::Memory(Arc::default()),
                 None => StanzaSource::Transient,
             };
-            let age = now.unix.saturating_sub(entry.map_or(stored_at, id_timestamp));
+            let age = now.unix.saturating_sub(entry.map_or(queued_at, id_timestamp));
             let mut stanza = UnackedStanza { bytes, source, queued_at: now.monotonic };
             stanza.stamp_by_age(now, age, self.jid.domain());
             let size = stanza.bytes.len();
@@ -431,5 +434,5 @@ fn is_storable_message(bytes: &[u8], hosts: &Hosts) -> bool {
     std::str::from_utf8(bytes)
         .ok()
         .and_then(|text| Stanza::parse(text).ok())
-        .is_some_and(|stanza| xep_0334_hints::must_store(&stanza) && !is_copy(&stanza))
+        .is_some_and(|stanza| must_store(&stanza) && !is_copy(&stanza))
 }

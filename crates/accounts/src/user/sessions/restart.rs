@@ -104,8 +104,11 @@ impl User {
         let copies = suspended.unacknowledged.into_iter();
         let copies =
             copies.map(|(stanza, entry)| OutboundCopy { stanza: stanza.into(), entry: entry.map(LogId) });
-        management.queue =
-            self.restore_queue(now, suspended.at, StanzaCounter(suspended.acknowledged), copies.collect());
+        management.queue = self.restore_queue(
+            now,
+            StanzaCounter(suspended.acknowledged),
+            copies.map(|copy| (copy, suspended.at)),
+        );
         resource.management = Some(Box::new(management));
         resource.is_silent = !suspended.unread.is_empty();
         let index = self.resources.len();

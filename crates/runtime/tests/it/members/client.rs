@@ -102,7 +102,7 @@ impl SessionStubActor {
             }
             (ToSession::Outbound { attachment, stanza, entry, waiting }, Some(own)) => {
                 assert_eq!(attachment, own.number());
-                own.on_sent(&stanza, entry, waiting);
+                own.on_sent(&stanza, entry, waiting, 0);
                 String::from_utf8_lossy(&stanza).into_owned()
             }
             (ToSession::ManagementEnabled { resumable, .. }, Some(own)) => {
@@ -110,7 +110,7 @@ impl SessionStubActor {
                 "managed".to_owned()
             }
             (ToSession::Resumed(resumed), own) => {
-                *own = Some(Attachment::resumed(&resumed));
+                *own = Some(Attachment::resumed(&resumed, 0));
                 let resend = resumed.resend.iter().map(|copy| String::from_utf8_lossy(&copy.stanza));
                 resend.fold("resumed".to_owned(), |received, stanza| received + &stanza)
             }

@@ -114,6 +114,26 @@ fn resumed_message_keeps_its_time_after_a_takeover() {
 }
 
 #[test]
+fn resumed_room_message_keeps_its_time_after_a_takeover() {
+    let mut scenario = Scenario::clustered(&[PHONE, ROMEO, SERVICE]);
+    let count = join(&mut scenario);
+    let mut times = Vec::new();
+    for text in ["lunch", "dinner"] {
+        times.push(timestamp(scenario.now.unix));
+        says(&mut scenario, text);
+        scenario.advance_time(HOUR);
+    }
+    scenario.reloads(PHONE.split_once('/').unwrap().0);
+    scenario.loses_connection(PHONE);
+    scenario.clear();
+    let got = resumes(&mut scenario, count);
+    for (text, time) in ["<body>lunch", "<body>dinner"].into_iter().zip(times) {
+        let message = got.iter().find(|stanza| stanza.contains(text)).expect(text);
+        assert!(message.contains(&format!("stamp='{time}'")), "{time}: {message}");
+    }
+}
+
+#[test]
 fn resumed_message_keeps_its_time_after_a_long_planned_stop() {
     let (mut scenario, count) = sleeping_phone(UserLimits::default());
     let sent = timestamp(scenario.now.unix);
