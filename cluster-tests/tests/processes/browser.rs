@@ -32,6 +32,12 @@ fn page_shows_announcements_and_names() {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn newcomer_accepts_invitations_and_reads_waiting_messages() {
+    in_browser("newcomer.mjs");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn page_follows_changes_of_groups_while_it_is_closed() {
     in_browser("turnover.mjs");
 }

@@ -59,7 +59,7 @@ async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse
         return response_builder(StatusCode::NOT_FOUND).finish();
     };
     response_builder(StatusCode::OK)
-        .insert_header((CONTENT_SECURITY_POLICY, policy(&domain)))
+        .insert_header((CONTENT_SECURITY_POLICY, policy(&domain, &site.other_names)))
         .insert_header((REFERRER_POLICY, "no-referrer"))
         .insert_header((HeaderName::from_static("x-dns-prefetch-control"), "off"))
         .content_type("text/html; charset=utf-8")
@@ -68,14 +68,15 @@ async fn page(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResponse
 
 /// The Content-Security-Policy of the chat. Scripts may only come from this server, and not from the page itself. The
 /// page may load nothing from another site, not even a picture that a contact has sent: that site would learn the
-/// reader's address.
-fn policy(domain: &SiteDomain) -> String {
-    let url = &domain.url;
+/// reader's address. The links of imported files have one of the other names, and the old server's port.
+fn policy(domain: &SiteDomain, other_names: &[String]) -> String {
+    let imported: String = other_names.iter().map(|name| format!(" https://{name}:*")).collect();
+    let files = format!("{}/{imported}", domain.url);
     let websocket = domain.websocket_url();
     format!(
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self' 'unsafe-inline'; font-src 'self'; \
-         img-src 'self' data: blob: {url}/; media-src 'self' blob: {url}/; \
-         connect-src 'self' data: blob: {url}/ {websocket}; worker-src 'self'; manifest-src 'self'; \
+         img-src 'self' data: blob: {files}; media-src 'self' blob: {files}; \
+         connect-src 'self' data: blob: {files} {websocket}; worker-src 'self'; manifest-src 'self'; \
          base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     )
 }
@@ -89,8 +90,12 @@ async fn settings(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResp
     let Some(domain) = site.domain(info.host()) else {
         return response_builder(StatusCode::NOT_FOUND).finish();
     };
-    let settings =
-        serde_json::json!({ "domain": domain.name, "url": domain.url, "websocket": domain.websocket_url() });
+    let settings = serde_json::json!({
+        "domain": domain.name,
+        "url": domain.url,
+        "websocket": domain.websocket_url(),
+        "other_names": site.other_names,
+    });
     response_builder(StatusCode::OK).content_type("application/json").body(settings.to_string())
 }
 

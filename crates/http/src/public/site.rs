@@ -24,6 +24,8 @@ pub struct PublicSite {
     pub operator: OperatorBranding,
     /// The folder with the files of the chat for browsers.
     pub chat: PathBuf,
+    /// Further host names of the port, which the links of imported files have.
+    pub other_names: Vec<String>,
     /// The uploaded files of users. `None`: uploads are disabled.
     pub uploads: Option<UploadSettings>,
 }

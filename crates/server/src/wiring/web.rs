@@ -148,6 +148,7 @@ fn site(
             terms: config.web.terms_url.clone(),
         },
         chat: chat_folder(config),
+        other_names: config.web.other_names.clone(),
         uploads: uploads::settings(config, key, &services.runtime)?,
     })
 }

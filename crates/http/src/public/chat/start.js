@@ -8,10 +8,10 @@ const NICKNAME = "http://jabber.org/protocol/nick";
 // Members may see each other's addresses, because end-to-end encryption needs them.
 const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
 
-const { domain, url, websocket } = await (await fetch("settings.json")).json();
+const { domain, url, websocket, other_names: otherNames } = await (await fetch("settings.json")).json();
 const folder = new URL(".", import.meta.url).pathname;
 // A picture from elsewhere stays a link. Loading it would tell that site the reader's address.
-const ownHosts = [new URL(url).hostname];
+const ownHosts = [new URL(url).hostname, ...otherNames];
 
 // The address and the password that a guest has just chosen on the page of an invitation.
 function takeLogin() {
@@ -67,19 +67,29 @@ function searchOwnRooms(api) {
   });
 }
 
-// Converse creates a feed for each message from the server, but shows only the first feed of that sender.
-function reuseAnnouncementFeeds(api, { exports }) {
+// Converse creates a chat for each of several messages that arrive together, and each of these chats then stores the whole history.
+// It also creates a feed for each message from the server, but shows only the first one.
+function createChatsOnce(api) {
   const { create } = api.chatboxes;
-  // Messages that arrive together must not each create the feed.
-  let previous = Promise.resolve();
+  const creations = new Map();
   api.chatboxes.create = (jid, attributes, Model) => {
-    if (Model !== exports.HeadlinesFeed) return create(jid, attributes, Model);
-    const feed = previous.then(async () => {
-      const existing = await api.chatboxes.get(Strophe.getBareJidFromJid(jid));
+    if (typeof jid !== "string") return create(jid, attributes, Model);
+    const address = Strophe.getBareJidFromJid(jid).toLowerCase();
+    const chat = Promise.resolve(creations.get(address)).then(async () => {
+      const existing = await api.chatboxes.get(address);
       return existing instanceof Model ? existing : create(jid, attributes, Model);
     });
-    previous = feed.catch(() => {});
-    return feed;
+    creations.set(address, chat.catch(() => {}));
+    return chat;
+  };
+}
+
+// A room's invitation has a text (XEP-0045 7.8.2), for which Converse opens a private chat. It then cannot open a room at that address.
+function keepInvitationsOutOfChats(_api, { exports }) {
+  const { handleMessageStanza } = exports;
+  exports.handleMessageStanza = (message) => {
+    const isInvitation = sizzle(`> x[xmlns="${Strophe.NS.MUC_USER}"] > invite`, message).length > 0;
+    return isInvitation || handleMessageStanza(message);
   };
 }
 
@@ -206,8 +216,8 @@ function preferNames(_api, { exports }) {
 converse.plugins.add("stentor", {
   initialize() {
     const adaptations = [
-      showDomain, makeRoomsPrivate, searchOwnRooms, reuseAnnouncementFeeds, ignoreServerAsContact, showMembersOnce,
-      dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames,
+      showDomain, makeRoomsPrivate, searchOwnRooms, createChatsOnce, keepInvitationsOutOfChats, ignoreServerAsContact,
+      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames,
     ];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },

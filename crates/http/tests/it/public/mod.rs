@@ -107,6 +107,7 @@ impl TestWebServer {
             account: None,
             operator: stentor_http::OperatorBranding::default(),
             chat: folder.path().join("chat"),
+            other_names: vec!["share.example.org".to_owned()],
             uploads: Some(settings),
         };
         let server = PublicHttpServer::start(site).expect("a thread");
@@ -191,7 +192,8 @@ fn chat_page_loads_no_third_party_code() {
             "200 ok",
             "content-security-policy: default-src 'none'; script-src 'self'",
             "wss://example.org:5443/ws",
-            "img-src 'self' data: blob: https://example.org:5443/; media-src 'self' blob: https://example.org:5443/;",
+            "img-src 'self' data: blob: https://example.org:5443/ https://share.example.org:*;",
+            "media-src 'self' blob: https://example.org:5443/ https://share.example.org:*;",
         ],
     );
     assert!(
