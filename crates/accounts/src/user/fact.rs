@@ -82,8 +82,6 @@ pub(crate) enum AccountFact<'a> {
     Sent { message: &'a Stanza, id: Option<LogId>, is_archived: bool },
     /// A client's stanza was refused, and has not left the account.
     SendRefused(&'a Stanza),
-    /// A room has refused a private message to this occupant. The message is removed from the archive.
-    PrivateMessageRefused(&'a Jid),
     /// A script has dropped a stanza without an error. `peer` has sent it, or with `is_sent` was to get it.
     Dropped { stanza: &'a Stanza, peer: &'a Jid, is_sent: bool, script: &'a str },
     /// A deletion from the archive is about to queue for the account's lock.

@@ -10,7 +10,7 @@ use crate::user::sender_ids;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, LogRow};
 use stentor_entity_core::archive::ArchiveIdCipher;
-use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, has_own_chat};
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::stanza::message_kind::read_marker_id;
 use stentor_entity_core::stanza::notification_filter::{
@@ -116,7 +116,8 @@ impl UnreadCounter {
         // The other side of a chat needs no name.
         let author = match &entry.direction {
             EntryDirection::Groupchat(by) => Some(by.clone()),
-            _ if matches!(message.message_type(), MessageType::Error | MessageType::Groupchat) => return,
+            _ if message.message_type() == MessageType::Error => return self.note_error(view, message),
+            _ if message.message_type() == MessageType::Groupchat => return,
             EntryDirection::In(_) => None,
             EntryDirection::Out(_) | EntryDirection::ToSelf(..) => Some(view.jid().clone()),
         };
@@ -157,6 +158,15 @@ impl UnreadCounter {
                 self.chat.shown = shown.0;
             }
             self.chat.behind += u64::from(!self.is_read);
+        }
+    }
+
+    /// A private message that a room has refused counts like a retracted one. Its nickname may not even exist.
+    fn note_error(&mut self, view: &ConversationView<'_>, error: &Stanza) {
+        let is_from_occupant =
+            error.from().is_some_and(|from| !from.is_bare() && has_own_chat(from, view.hosts()));
+        if is_from_occupant && let Some(id) = error.id() {
+            self.changed.insert((Some(view.jid().clone()), id.to_owned()), None);
         }
     }
 

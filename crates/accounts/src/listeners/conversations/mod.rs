@@ -110,7 +110,6 @@ impl AccountListener for ConversationListener {
                     view.record_change(chat);
                 }
             }
-            AccountFact::PrivateMessageRefused(occupant) => view.record_change(view.chat_with(occupant)),
             AccountFact::Pruned => view.record_pruning(),
             AccountFact::ChatDeleted(with) => view.unmute_deleted(with.as_str()),
             // The person has read the message, even if its sender cannot be told.

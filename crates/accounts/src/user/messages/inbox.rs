@@ -5,7 +5,7 @@ use super::drop_notices::{DroppedKind, is_server_notice, is_state_notice};
 use super::overflow::is_marker;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
-use crate::user::{AccountFact, User};
+use crate::user::User;
 use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use stentor_engine::{
     StreamId,
 };
 use stentor_entity_core::Hosts;
-use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources, has_own_chat};
+use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::{DedupKey, SettledEntry};
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{Stanza, StanzaKind};
@@ -350,7 +350,6 @@ impl User {
             // Clients did not send messages that have the server's address, such as reports to the operator.
             let is_own = stanza.from().is_none_or(|from| from.to_bare() == self.jid);
             let reply = if is_own && !self.is_removed() { stanza.error_reply(error.clone()) } else { None };
-            let occupant = stanza.to().filter(|to| !to.is_bare() && has_own_chat(to, &self.hosts)).cloned();
             if let Some(reply) = &reply
                 && !self.has_capacity_for_error(reply.size())
                 && !self.evict_for_backend(now, reply.size(), effects)
@@ -358,12 +357,7 @@ impl User {
                 return;
             }
             // The same write appends the error.
-            let Some(mut settled) = self.delivery.remove_rejected(id) else { return };
-            let was_archived = settled.is_archived;
-            // Like a refused message to the whole room, a refused private one is in no archive, and so begins no chat.
-            if occupant.is_some() {
-                settled.is_archived = false;
-            }
+            let Some(settled) = self.delivery.remove_rejected(id) else { return };
             let dedup_key = settled.dedup_key;
             self.settled.push(settled);
             match reply {
@@ -375,9 +369,6 @@ impl User {
                         self.delivery.forget_dedup_key(dedup_key);
                     }
                 }
-            }
-            if was_archived && let Some(occupant) = occupant {
-                self.emit(now, AccountFact::PrivateMessageRefused(&occupant), effects);
             }
         }
     }

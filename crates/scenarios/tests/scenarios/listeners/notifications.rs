@@ -202,6 +202,9 @@ fn refused_private_message_begins_no_chat() {
     writes(&mut scenario, DESKTOP, &format!("{ROOM}/nobody"), "anyone", "");
     assert!(scenario.take(DESKTOP).concat().contains("<item-not-found"));
     assert_eq!(chats(&mut scenario), [format!("{ROOM}/romeo 0 psst")]);
+    scenario.sends(DESKTOP, "<iq type='set' id='q'><query xmlns='urn:xmpp:mam:2'/></iq>");
+    let archive = scenario.take(DESKTOP).concat();
+    assert!(archive.contains("<body>anyone") && archive.contains("<item-not-found"), "{archive}");
 }
 
 #[test]
