@@ -61,6 +61,41 @@ fn nested_groups_become_contacts() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
+fn locked_member_keeps_rank_and_restriction() {
+    let interns = "cn=Interns,ou=groups,dc=test";
+    let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat()
+        + &group(interns, &[&dn("juliet"), &dn("nurse")]);
+    let slapd = Slapd::start("", &entries);
+    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let run = |command: &str| run_command(&server, command);
+    run("group change interns@DOMAIN --restricted").unwrap();
+    eventually(|| run("room affiliate interns@rooms.DOMAIN nurse@DOMAIN owner"), Result::is_ok).unwrap();
+    let mut juliet = log_in(&server, "juliet", PASSWORD).unwrap();
+
+    slapd.change(&lock("nurse", true));
+    assert_eq!(sync(&server)["groups_changed"]["count"], 0);
+    expect_contacts(&mut juliet, &[]);
+    // Her login enables the account before the next round.
+    slapd.change(&lock("nurse", false));
+    let mut nurse = log_in(&server, "nurse", PASSWORD).unwrap();
+    expect_contacts(&mut juliet, &["nurse/Dear nurse/Interns"]);
+    nurse
+        .try_send(&format!("<message to='romeo@{DOMAIN}' type='chat'><body>hello</body></message>"))
+        .unwrap();
+    receive(&mut nurse, "forbidden");
+    let owner = serde_json::json!({ "jid": format!("nurse@{DOMAIN}"), "affiliation": "owner" });
+    assert!(run("room show interns@rooms.DOMAIN").unwrap()["people"].as_array().unwrap().contains(&owner));
+
+    // A locked person leaves the group when the directory removes them from it.
+    let leaves = format!("dn: {interns}\nchangetype: modify\ndelete: member\nmember: {}\n\n", dn("nurse"));
+    slapd.change(&(lock("nurse", true) + &leaves));
+    assert_eq!(names(&run("ldap sync DOMAIN --dry-run").unwrap(), "groups_changed"), ["interns"]);
+    assert_eq!(names(&sync(&server), "groups_changed"), ["interns"]);
+    expect_room(&server, "interns", "juliet");
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
 fn posix_groups_have_their_primary_members() {
     let account = |(name, group)| {
         user_entry_with(

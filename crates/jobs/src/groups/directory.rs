@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stentor_engine::FormatLevel;
 use stentor_entity_core::groups::{GroupEdit, GroupRecord, NewGroupMember};
 use stentor_xmpp::BareJid;
 
@@ -18,9 +19,12 @@ pub struct DirectoryGroup {
     pub entry: Option<String>,
     /// The name that people see.
     pub name: String,
-    /// All members, each with the name under which the others see it. Order and duplicates do not matter. A member
-    /// without an account is left out.
+    /// The enabled members, each with the name under which the others see it. Order and duplicates do not matter. A
+    /// member without an account is left out.
     pub members: Vec<(BareJid, Option<String>)>,
+    /// The usernames of the disabled members. They stay as dormant members, but none is added: a directory can keep
+    /// more leavers than a group may have members.
+    pub disabled: Vec<String>,
     /// True if it has a room.
     pub has_room: bool,
 }
@@ -100,7 +104,7 @@ impl JobContext {
     }
 
     /// Creates a group of the directory, or makes it equal to this one. Returns true if something has changed, and the
-    /// reason if its room was left out.
+    /// reason if its room was left out. A dry run stores nothing.
     ///
     /// # Errors
     /// A group with this id was made by hand, or it is beyond a limit.
@@ -108,6 +112,7 @@ impl JobContext {
         &self,
         domain: &str,
         group: &DirectoryGroup,
+        is_dry_run: bool,
     ) -> ControlResult<(bool, Option<ControlError>)> {
         let address = address(domain, &group.id)?;
         check_name(&group.name)?;
@@ -151,6 +156,12 @@ impl JobContext {
             }
             members.push(NewGroupMember { name: name.cloned(), ..member });
         }
+        // Below this level, a disabled member would stay on the others' rosters.
+        if self.administration.level() >= FormatLevel::NEWEST {
+            let dormant =
+                group.disabled.iter().filter_map(|local| Some(stored.member(local)?.to_new_member(local)));
+            members.extend(dormant);
+        }
 
         let is_stored = |member: &NewGroupMember| {
             stored.member(&member.local).is_some_and(|existing| existing.name == member.name)
@@ -160,12 +171,10 @@ impl JobContext {
         if head.exists && is_same && members.iter().all(is_stored) {
             return Ok((false, refusal));
         }
-        self.change_group(
-            &address,
-            true,
-            GroupEdit::Put { name, has_room, members, is_new: false, imported: None, entry },
-        )
-        .await?;
+        if !is_dry_run {
+            let edit = GroupEdit::Put { name, has_room, members, is_new: false, imported: None, entry };
+            self.change_group(&address, true, edit).await?;
+        }
         Ok((true, refusal))
     }
 

@@ -216,7 +216,7 @@ async fn check_at_server(
     }
     let mut verdict = match status {
         None => Err(ProviderLoginError::Denied("the directory has no user with this name".to_owned())),
-        Some(LdapUserStatus::Disabled) => {
+        Some(LdapUserStatus::Disabled { .. }) => {
             Err(ProviderLoginError::Denied("the user is disabled in the directory".to_owned()))
         }
         Some(LdapUserStatus::Ambiguous(why)) => Err(ProviderUnavailableError(why).into()),
@@ -257,7 +257,7 @@ async fn list_server(
     // Lost rights to an attribute would empty all groups.
     if !users.by_name.values().any(|status| matches!(status, LdapUserStatus::Enabled { .. }))
         && let Some(LdapUserStatus::Ambiguous(why)) =
-            users.by_name.values().find(|status| **status != LdapUserStatus::Disabled)
+            users.by_name.values().find(|status| matches!(status, LdapUserStatus::Ambiguous(_)))
     {
         return Err(LdapCallError::Request(format!("no entry can be used: {why}")));
     }

@@ -20,7 +20,7 @@ pub struct LdapGroup {
     pub name: String,
     /// Its `id_attribute`, which stays the same if the group is renamed.
     pub id: Option<String>,
-    /// The localparts of its enabled people.
+    /// The localparts of its people, also of the disabled ones.
     pub members: BTreeSet<String>,
 }
 
@@ -32,7 +32,7 @@ struct DirectMembers<'a> {
     others: Vec<String>,
 }
 
-/// The enabled people, by the ways in which a group can name them.
+/// The people, by the ways in which a group can name them.
 struct LdapUserIndex<'a> {
     users: &'a LdapUsers,
     by_dn: HashMap<String, &'a str>,
@@ -117,7 +117,11 @@ impl<'a> LdapUserIndex<'a> {
     async fn new(users: &'a LdapUsers) -> Self {
         let mut index = Self { users, by_dn: HashMap::new(), by_primary_group: HashMap::new() };
         for (name, status) in &users.by_name {
-            let LdapUserStatus::Enabled { dn, primary_group, .. } = status else { continue };
+            let (LdapUserStatus::Enabled { dn, primary_group, .. }
+            | LdapUserStatus::Disabled { dn, primary_group }) = status
+            else {
+                continue;
+            };
             // A user with several names is listed in groups under the first.
             let Some(dn) = normalised(dn).filter(|dn| !index.by_dn.contains_key(dn)) else { continue };
             index.by_dn.insert(dn, name);
@@ -145,7 +149,7 @@ impl<'a> LdapUserIndex<'a> {
     fn add(&self, value: &str, members: &mut DirectMembers<'a>) -> Option<String> {
         let Some(dn) = normalised(without_uid(value)) else {
             let (name, status) = self.users.by_name.get_key_value(&*prepare_localpart(value).ok()?)?;
-            if matches!(status, LdapUserStatus::Enabled { .. }) {
+            if !matches!(status, LdapUserStatus::Ambiguous(_)) {
                 members.users.push(name.as_str());
             }
             return None;

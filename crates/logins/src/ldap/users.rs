@@ -26,7 +26,12 @@ pub enum LdapUserStatus {
         primary_group: Option<u32>,
     },
     /// Only entries that are disabled.
-    Disabled,
+    Disabled {
+        /// The DN of the first of them.
+        dn: String,
+        /// The number of its primary group.
+        primary_group: Option<u32>,
+    },
     /// It is not clear who has the name, for this reason. Nobody logs in with it, and its account stays as it is.
     Ambiguous(String),
 }
@@ -80,7 +85,10 @@ impl LdapUsers {
         }
         for name in entry.texts(attribute).filter_map(|value| without_suffix(value, &schema.name_suffix)) {
             match prepare_localpart(name) {
-                Ok(user) if is_disabled => self.insert(&user, LdapUserStatus::Disabled),
+                Ok(user) if is_disabled => {
+                    let primary_group = primary_group(schema, entry);
+                    self.insert(&user, LdapUserStatus::Disabled { dn: entry.dn.clone(), primary_group })
+                }
                 Ok(user) => self.insert(&user, enabled(schema, entry, &user)),
                 Err(_) if is_disabled => {}
                 Err(_) => self.invalid.push(format!("{}: {name:?} is not a valid account name", entry.dn)),
@@ -97,8 +105,8 @@ impl LdapUsers {
             Entry::Occupied(entry) => entry,
         };
         let merged = match (entry.get(), status) {
-            (_, LdapUserStatus::Disabled) => return,
-            (LdapUserStatus::Disabled, status) => status,
+            (_, LdapUserStatus::Disabled { .. }) => return,
+            (LdapUserStatus::Disabled { .. }, status) => status,
             // An entry that changes during a listing can be returned twice.
             (LdapUserStatus::Enabled { dn: one, .. }, LdapUserStatus::Enabled { dn: other, .. })
                 if *one == other =>
@@ -119,6 +127,10 @@ fn without_suffix<'a>(value: &'a str, suffix: &str) -> Option<&'a str> {
     (end.to_lowercase() == suffix.to_lowercase()).then_some(name)
 }
 
+fn primary_group(schema: &LdapSchema, entry: &LdapEntry) -> Option<u32> {
+    entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok())
+}
+
 fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus {
     let dn = entry.dn.clone();
     let attribute = &schema.id_attribute;
@@ -127,7 +139,6 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
         return LdapUserStatus::Ambiguous(format!("{dn} has no readable {attribute} (id_attribute)"));
     }
     let name = entry.texts(&schema.display_name_attribute).chain(entry.texts("cn")).next().map(str::to_owned);
-    let primary_group = entry.texts(schema.primary_group().0).find_map(|number| number.parse().ok());
     let changed = PASSWORD_CHANGED.iter().find_map(|attribute| entry.texts(attribute).next());
     let password_changed = Some(changed.unwrap_or_default().to_owned());
     LdapUserStatus::Enabled {
@@ -141,7 +152,7 @@ fn enabled(schema: &LdapSchema, entry: &LdapEntry, user: &str) -> LdapUserStatus
             issued_at: None,
         },
         dn,
-        primary_group,
+        primary_group: primary_group(schema, entry),
     }
 }
 
@@ -184,7 +195,7 @@ mod tests {
         }
         let shown = ldap_users.by_name.iter().map(|(name, status)| match status {
             LdapUserStatus::Enabled { dn, .. } => format!("{name} is {dn}"),
-            LdapUserStatus::Disabled => format!("{name} is disabled"),
+            LdapUserStatus::Disabled { .. } => format!("{name} is disabled"),
             LdapUserStatus::Ambiguous(why) => why.clone(),
         });
         assert_eq!(shown.chain(ldap_users.invalid).collect::<Vec<_>>().join("; "), expected);

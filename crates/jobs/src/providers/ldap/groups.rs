@@ -65,11 +65,17 @@ impl LdapSyncRound<'_> {
         ldap_users: &LdapUsers,
         used: &mut BTreeSet<String>,
     ) -> ControlResult<()> {
-        let members = group.members.iter().filter(|name| !self.taken.contains(*name));
-        let members = members.filter_map(|name| match ldap_users.by_name.get(name)? {
-            LdapUserStatus::Enabled { identity, .. } => Some((self.jid(name)?, identity.name.clone())),
-            LdapUserStatus::Disabled | LdapUserStatus::Ambiguous(_) => None,
-        });
+        let mut members = Vec::new();
+        let mut disabled = Vec::new();
+        for name in group.members.iter().filter(|name| !self.taken.contains(*name)) {
+            match (self.jid(name), ldap_users.by_name.get(name)) {
+                (Some(jid), Some(LdapUserStatus::Enabled { identity, .. })) => {
+                    members.push((jid, identity.name.clone()))
+                }
+                (Some(_), Some(LdapUserStatus::Disabled { .. })) => disabled.push(name.clone()),
+                _ => {}
+            }
+        }
         let unfit = || ControlError::refused(format!("{:?} is not a valid group name", group.name));
         let is_new = id.is_none();
         let id = id.or_else(|| group_id(&group.name)).ok_or_else(unfit)?;
@@ -77,20 +83,19 @@ impl LdapSyncRound<'_> {
         let name = if is_new || check_name(&group.name).is_ok() { group.name.clone() } else { id.clone() };
         let entry = group.id.clone();
         let has_room = self.ldap.settings().group_rooms;
-        let mut group = DirectoryGroup { id, entry, name, members: members.collect(), has_room };
+        let mut group = DirectoryGroup { id, entry, name, members, disabled, has_room };
         if is_new {
             group.id = self.context.free_group_id(self.domain, &group, used).await?;
             used.insert(group.id.clone());
         }
         self.report.groups.add(format!("{} ({})", group.id, group.members.len()));
-        if !self.options.is_dry_run {
-            let (is_changed, refusal) = self.context.set_directory_group(self.domain, &group).await?;
-            if let Some(refusal) = refusal {
-                self.report.problems.add(format!("the group {} has no room: {refusal}", group.id));
-            }
-            if is_changed {
-                self.report.groups_changed.add(group.id);
-            }
+        let (is_changed, refusal) =
+            self.context.set_directory_group(self.domain, &group, self.options.is_dry_run).await?;
+        if let Some(refusal) = refusal {
+            self.report.problems.add(format!("the group {} has no room: {refusal}", group.id));
+        }
+        if is_changed {
+            self.report.groups_changed.add(group.id);
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ pub(super) fn decide(
         Some(LdapUserStatus::Enabled { identity, .. }) => (!account.is_linked_to(identity)
             || account.is_password_outdated(identity))
         .then_some(LdapAccountChange::Link),
-        Some(LdapUserStatus::Disabled) => disable(DisableReason::Disabled),
+        Some(LdapUserStatus::Disabled { .. }) => disable(DisableReason::Disabled),
         None if account.is_external => disable(DisableReason::Missing),
         None | Some(LdapUserStatus::Ambiguous(_)) => None,
     }
@@ -134,9 +134,17 @@ mod tests {
             (identity("2"), Some("1 jwt"), Some(LdapAccountChange::Link)),
             (identity("2"), Some("1 old"), disable(DisableReason::OtherIdentity)),
             (identity("1"), Some("1 old"), Some(LdapAccountChange::Link)),
-            (Some(LdapUserStatus::Disabled), None, None),
-            (Some(LdapUserStatus::Disabled), Some("local"), disable(DisableReason::Disabled)),
-            (Some(LdapUserStatus::Disabled), Some("1 suspended"), None),
+            (Some(LdapUserStatus::Disabled { dn: String::new(), primary_group: None }), None, None),
+            (
+                Some(LdapUserStatus::Disabled { dn: String::new(), primary_group: None }),
+                Some("local"),
+                disable(DisableReason::Disabled),
+            ),
+            (
+                Some(LdapUserStatus::Disabled { dn: String::new(), primary_group: None }),
+                Some("1 suspended"),
+                None,
+            ),
             (Some(LdapUserStatus::Ambiguous(String::new())), Some("1"), None),
             (None, Some("1"), disable(DisableReason::Missing)),
             (None, Some("1 banned"), None),

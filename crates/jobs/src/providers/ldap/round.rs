@@ -138,7 +138,7 @@ impl<'a> LdapSyncRound<'a> {
             match status {
                 LdapUserStatus::Enabled { .. } => report.people += 1,
                 LdapUserStatus::Ambiguous(why) => report.problems.add(why.clone()),
-                LdapUserStatus::Disabled => {}
+                LdapUserStatus::Disabled { .. } => {}
             }
         }
         for line in ldap_users.invalid.iter() {
