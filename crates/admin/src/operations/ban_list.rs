@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::FormatLevel;
 use stentor_entity_core::HostRules;
 use stentor_entity_core::protocol::accounts::RecheckRooms;
+use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
 use super::users;
@@ -76,7 +77,8 @@ impl Operation for Unban {
         let rules = hosts.domains.rules(rules_name(scope.as_deref()));
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
         if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
-            return users::Enable { jid }.run(context, caller).await;
+            let warnings = Vec::from_iter(remaining_bans_warning(context, caller, &jid));
+            return Ok(Done { warnings, ..users::Enable { jid }.run(context, caller).await? });
         }
         let unban = |rules: &mut HostRules| {
             rules.banned.remove(jid.as_str());
@@ -101,6 +103,22 @@ impl Operation for Unban {
     fn format_output(&self, done: &Done) -> Vec<String> {
         std::iter::once("the ban is lifted".to_owned()).chain(done.warnings.iter().cloned()).collect()
     }
+}
+
+/// The warning for an account of this server that the moderators of other domains have banned.
+fn remaining_bans_warning(context: &AdminContext, caller: &Caller, jid: &BareJid) -> Option<String> {
+    if caller.domain.is_some() {
+        return None;
+    }
+    let hosts = context.hosts();
+    let banning = hosts.domains.all_rules().filter(|rules| rules.banned.contains(jid.as_str()));
+    let domains: Vec<String> = banning.map(|rules| rules.host.clone()).collect();
+    (!domains.is_empty()).then(|| {
+        format!(
+            "the account {jid} is enabled, but stays banned from {}; to lift such a ban, name its domain",
+            summarize_names(&domains)
+        )
+    })
 }
 
 /// Lets the rooms of an account of this server subscribe it again. An idle room would not notice the end of the ban.

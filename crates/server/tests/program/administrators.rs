@@ -17,6 +17,23 @@ fn call_api(console: &ConsoleFixture, token: &str, operation: &str, input: &Valu
 }
 
 #[test]
+fn unban_names_the_domains_whose_ban_stays() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    domains::change_file(server, |text| text + domains::PROFILE);
+    assert_succeeds(server, "reload");
+    domains::add(server, "club.example", "");
+    let token = console.run("token create test --role moderate --domain club.example", "token");
+    assert!(call_api(&console, &token, "user.ban", &json!({ "jid": JULIET })).contains("\"is_local\":false"));
+
+    let unban = || server.run_json(&["user", "unban", JULIET]).to_string();
+    assert!(unban().contains("stays banned from club.example"), "{}", unban());
+    assert_succeeds(server, &format!("user unban {JULIET} --domain club.example"));
+    assert!(!unban().contains("stays banned"), "{}", unban());
+    console.stop(&[]);
+}
+
+#[test]
 fn last_administrator_goes_only_by_force() {
     const BOSS: &str = "boss@shop.example";
     const REFUSAL: &str = "is the last administrator";
