@@ -191,6 +191,11 @@ impl ConsoleRequest {
         self.context.undo_delete_days()
     }
 
+    /// True if this server keeps the password of an account, and no login provider does.
+    pub(crate) fn keeps_password_of(&self, account: &str) -> bool {
+        self.host_of(account).is_some_and(|host| self.context.require_no_provider(&host).is_ok())
+    }
+
     /// The public base URL of an account's domain.
     pub(crate) fn public_url(&self, account: &str) -> String {
         self.context.config().web.url(&self.host_of(account).unwrap_or_default())

@@ -136,7 +136,11 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     }
     let more = [
         action("Change the name", &profiles::Change::METADATA),
-        action("Set a password", &users::Passwd::METADATA),
+        if request.keeps_password_of(jid) {
+            action("Set a password", &users::Passwd::METADATA)
+        } else {
+            None
+        },
         action("Give a role", &administrators::Grant::METADATA),
         action("Trace messages", &trace::Trace::METADATA),
         action("Check push", &push::Check::METADATA),
@@ -166,13 +170,15 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
         return;
     }
     let action = |label: &str, metadata: &OperationMetadata| request.action(label, metadata, &[("jid", jid)]);
-    let (reset, switch) = if is_disabled {
-        (None, action("Enable", &users::Enable::METADATA))
+    let reset = if !is_disabled && request.keeps_password_of(jid) {
+        action("Reset the password", &password_reset::Reset::METADATA)
     } else {
-        (
-            action("Reset the password", &password_reset::Reset::METADATA),
-            action("Disable", &users::Disable::METADATA),
-        )
+        None
+    };
+    let switch = if is_disabled {
+        action("Enable", &users::Enable::METADATA)
+    } else {
+        action("Disable", &users::Disable::METADATA)
     };
     let delete = if request.undo_delete_days() > 0 {
         request.action(
