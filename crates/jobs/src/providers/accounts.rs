@@ -116,8 +116,9 @@ impl ProviderRegistry {
         }
     }
 
-    /// True if the person's token was issued before an account with this name was removed, and so was meant for that
-    /// one. False for a token without `iat`, and while the name is reserved, which has its own error.
+    /// True if the person's token was issued before its domain or an account with this name was removed, and so was
+    /// meant for an earlier account. False for a token without `iat`, and while the name is reserved, which has its
+    /// own error.
     ///
     /// # Errors
     /// The store did not respond.
@@ -127,6 +128,11 @@ impl ProviderRegistry {
         identity: &ProviderIdentity,
     ) -> ControlResult<bool> {
         let Some((issued_at, name)) = identity.issued_at.zip(jid.local()) else { return Ok(false) };
+        // The removal of a domain erases its records of removed names.
+        let next_second = issued_at.saturating_add(1).saturating_mul(1_000);
+        if self.administration.hosts().domains.is_removed_since(jid.domain(), next_second) {
+            return Ok(true);
+        }
         let host = EntityKey::User(jid.to_domain());
         let removed = match self.administration.read(host, vec![removed_name_query(name)]).await.pop() {
             Some(QueryResult::Record(Some(removed))) => removed,

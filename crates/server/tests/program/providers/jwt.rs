@@ -288,6 +288,20 @@ fn expired_device_token_stays_revoked_after_the_next_login() {
 }
 
 #[test]
+fn console_offers_passwords_only_without_a_provider() {
+    let console = ConsoleFixture::start();
+    configure(&console.server, BY_SECRET, "");
+    run(&console.server, &format!("user add {JULIET} --no-password")).unwrap();
+    let offers = |account: &str| {
+        let page = console.get(&console.log_in_by_link(""), &format!("accounts?show={account}")).body;
+        ["Reset the password", "Set a password", "Disable"].map(|label| page.contains(label))
+    };
+    assert_eq!(offers("juliet@example.org"), [true, true, true]);
+    assert_eq!(offers(JULIET), [false, false, true]);
+    console.stop(&[]);
+}
+
+#[test]
 fn expired_console_login_stays_ended_after_the_next_login() {
     let console = ConsoleFixture::start();
     let server = &console.server;
@@ -311,8 +325,8 @@ fn expired_console_login_stays_ended_after_the_next_login() {
     console.stop(&[]);
 }
 
-#[test]
-fn domains_of_a_profile_share_no_tokens() {
+/// The stored domains a.example and b.example take tokens with the same secret.
+fn with_two_domains() -> CheckedServer {
     let server = CheckedServer::start(&[]);
     let files = "certificate = '{domain}.crt'\nkey = '{domain}.key'";
     configure(&server, "", &format!("[[profile]]\n{files}\n[profile.login]\n{BY_SECRET}"));
@@ -320,6 +334,28 @@ fn domains_of_a_profile_share_no_tokens() {
         write_certificate(server.folder(), domain);
         run(&server, &format!("domain add {domain}")).unwrap();
     }
+    server
+}
+
+#[test]
+fn token_from_before_the_removal_of_its_domain_opens_no_account() {
+    let server = with_two_domains();
+    let juliet = "juliet@a.example";
+    let old = token(json!({ "sub": juliet, "iat": 1_000 }));
+    assert_contains(&plain(&server, juliet, &old).1, "<success");
+    run(&server, "domain remove a.example --wait").unwrap();
+    run(&server, "domain add a.example").unwrap();
+    assert_contains(&plain(&server, juliet, &old).1, "<credentials-expired/>");
+
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    assert_contains(&plain(&server, juliet, &token(json!({ "sub": juliet, "iat": now }))).1, "<success");
+    assert_contains(&plain(&server, juliet, &old).1, "<credentials-expired/>");
+    stop(server);
+}
+
+#[test]
+fn domains_of_a_profile_share_no_tokens() {
+    let server = with_two_domains();
     online(&server, "juliet@a.example", &token_for("juliet@a.example")).sync();
     for token in [token_for("juliet@a.example"), token_for("juliet")] {
         assert_contains(&plain(&server, "juliet@b.example", &token).1, "not-authorized");
