@@ -202,7 +202,8 @@ fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Op
         RestoreError::HasRows => (
             ControlErrorKind::Conflict,
             format!(
-                "{location} already has accounts, but a backup needs an empty database: set another one in store.url"
+                "{location} already has accounts, or a server has run on it. A backup needs an empty database: move \
+                 the old tables aside as docs/backup.md describes, or set another database in store.url"
             ),
         ),
         RestoreError::NoExport => (
