@@ -41,10 +41,16 @@ export async function blank(context) {
 export async function open(url, jid, password) {
   const page = await blank();
   await page.goto(url);
-  await (await page.waitForSelector("input[name=jid]")).type(jid);
+  await logIn(page, jid, password);
+  return page;
+}
+
+export async function logIn(page, jid, password) {
+  const address = await page.waitForSelector("input[name=jid]");
+  await address.evaluate((input) => input.select());
+  await address.type(jid);
   await (await page.waitForSelector("input[name=password]")).type(password);
   await page.keyboard.press("Enter");
-  return page;
 }
 
 // The contact shows in the roster once one is logged in.

@@ -1,7 +1,8 @@
 // node newcomer.mjs URL DOMAIN PASSWORD: messages and an invitation wait for alice, who then opens the chat for the first time.
 import assert from "node:assert/strict";
 import { operate, tell } from "../common.mjs";
-import { close, consoles, hasOnce, open, say, sees, turnTo } from "./browser.mjs";
+import { close, consoles, hasOnce, logIn, open, say, sees, turnTo } from "./browser.mjs";
+import { until } from "./own-server.mjs";
 
 const [url, domain, password] = process.argv.slice(2);
 const [alice, bob] = ["alice", "bob"].map((name) => `${name}@${domain}`);
@@ -32,7 +33,8 @@ async function story(step) {
   await accept(page, family);
   await say(page, "Hello");
   await sees(page, "Hello");
-  await accept(page, await invite("cousins"));
+  const cousins = await invite("cousins");
+  await accept(page, cousins);
   step("an invitation leads into its room, both one that has waited and one that arrives while the page is open");
 
   await turnTo(page, bob);
@@ -41,6 +43,17 @@ async function story(step) {
   await turnTo(page, bob);
   await hasOnce(page, texts);
   step("each message that has waited is shown once, also after a reload");
+
+  await (await page.waitForSelector(`a.open-room[data-room-jid="${cousins}"]`)).evaluate((link) => link.click());
+  await sees(page, "cousins1");
+  await Promise.all([page.waitForNavigation(), operate("user", "disable", alice)]);
+  await page.waitForSelector("#converse-login .alert-danger");
+  await operate("user", "enable", alice);
+  await logIn(page, alice, password);
+  for (const room of [family, cousins]) {
+    await until(`the join of ${room}`, async () => JSON.stringify(await operate("room", "show", room)).includes(`${alice}/`));
+  }
+  step("after a refused reconnection and a new login, the page is in both rooms again");
 }
 
 process.exitCode = await tell(story, consoles);

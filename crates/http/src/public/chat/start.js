@@ -213,11 +213,19 @@ function preferNames(_api, { exports }) {
   }
 }
 
+// If a reconnection is refused, as after a new password, Converse asks for a login. But it then does not rejoin the open room.
+function reloadAfterRefusal(api) {
+  api.listen.once("connected", () => api.listen.on("beforeTearDown", () => {
+    const isRefused = api.connection.get()?.disconnection_cause === Strophe.Status.AUTHFAIL;
+    if (isRefused) api.listen.once("disconnected", () => location.reload());
+  }));
+}
+
 converse.plugins.add("stentor", {
   initialize() {
     const adaptations = [
       showDomain, makeRoomsPrivate, searchOwnRooms, createChatsOnce, keepInvitationsOutOfChats, ignoreServerAsContact,
-      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames,
+      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames, reloadAfterRefusal,
     ];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },
