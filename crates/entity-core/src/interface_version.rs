@@ -18,6 +18,18 @@ pub enum InterfaceVersion {
 impl InterfaceVersion {
     /// The version for new programs.
     pub const NEWEST: Self = Self::V0_3;
-    /// All versions, with their names in scripts and settings.
-    pub const NAMED: &[(&str, Self)] = &[("0.1", Self::V0_1), ("0.2", Self::V0_2), ("0.3", Self::V0_3)];
+    /// The name of each release in scripts and settings, with its version.
+    pub const NAMED: &[(&str, Self)] =
+        &[("0.1", Self::V0_1), ("0.2", Self::V0_2), ("0.3", Self::V0_3), ("0.4", Self::V0_3)];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_can_be_written_for_this_release() {
+        let release = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
+        assert!(InterfaceVersion::NAMED.contains(&(release, InterfaceVersion::NEWEST)), "{release}");
+    }
 }
