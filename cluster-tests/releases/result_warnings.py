@@ -8,6 +8,7 @@ from tour import Tour, at, room, wait
 
 # One more than a group can have with shared contacts.
 LARGE_GROUP = 501
+PROFILE = '[[profile]]\ncertificate = "staff.crt"\nkey = "ec.key"\n'
 
 
 def add(tour: Tour, *names: str) -> list[str]:
@@ -94,7 +95,17 @@ def groups(tour: Tour) -> None:
     step("group.change, no longer everybody", group=at("all"), no_everybody=True)
 
 
+def bans(tour: Tour) -> None:
+    (rude,) = add(tour, "rude")
+    tour.do("domain.add", domains=["tenant.example"])
+    own_token = tour.server.token
+    tour.server.token = tour.do("token.create", name="tenant", role="moderate", domain="tenant.example")["token"]
+    tour.do("user.ban", jid=rude)
+    tour.server.token = own_token
+    tour.step("user.unban, banned by another domain", jid=rude)
+
+
 def play(session: Session) -> None:
-    tour = Tour(session, "")
-    for part in [accounts, rooms, sheets, groups]:
+    tour = Tour(session, PROFILE)
+    for part in [accounts, rooms, sheets, groups, bans]:
         part(tour)
