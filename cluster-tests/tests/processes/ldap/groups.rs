@@ -45,8 +45,9 @@ fn nested_groups_become_contacts() {
     assert_eq!(names(&sync(&server), "groups"), ["house-capulet (2)"]);
     expect_contacts(&mut juliet, &["nurse/Dear nurse/House Capulet"]);
 
-    // Groups without people, or no groups at all, change nothing.
-    for change in [delete(outer) + &group(outer, &[&dn("nobody")]), delete(outer)] {
+    // Groups without enabled people, or no groups at all, change nothing.
+    let with_only = |name: &str| delete(outer) + &group(outer, &[&dn(name)]);
+    for change in [with_only("tybalt"), with_only("nobody"), delete(outer)] {
         slapd.change(&change);
         let report = sync(&server);
         assert_eq!(

@@ -18,9 +18,11 @@ impl LdapSyncRound<'_> {
         ldap_users: &LdapUsers,
     ) -> ControlResult<()> {
         // Lost rights to the groups, or to their members, look like this. So does a move to another directory.
-        if groups.iter().flat_map(|group| &group.members).all(|name| self.taken.contains(name))
-            && !self.options.is_forced
-        {
+        let has_users = groups.iter().flat_map(|group| &group.members).any(|name| {
+            !self.taken.contains(name)
+                && matches!(ldap_users.by_name.get(name), Some(LdapUserStatus::Enabled { .. }))
+        });
+        if !has_users && !self.options.is_forced {
             let problem = "no group below group_base has any users, so no group was changed; check group_base \
              and group_filter, or sync with --force";
             self.report.problems.add(problem.to_owned());
