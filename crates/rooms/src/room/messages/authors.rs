@@ -5,7 +5,7 @@ use crate::room::Room;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_xmpp::{BareJid, Stanza, ns};
 
-fn occupant_id(message: &Stanza) -> Option<String> {
+pub(super) fn occupant_id(message: &Stanza) -> Option<String> {
     message.child("occupant-id", ns::OCCUPANT_ID)?.attribute("id").map(Into::into)
 }
 

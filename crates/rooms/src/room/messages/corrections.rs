@@ -1,15 +1,58 @@
 //! Finds the other versions of a message in a room's log: the original and its corrections (XEP-0308 4). They are
-//! retracted together.
+//! retracted together, and after a moderator's retraction the room accepts no further one.
 
-use super::authors::{has_same_author, known_author};
-use std::collections::BTreeSet;
+use super::authors::{has_same_author, known_author, occupant_id};
+use crate::room::Room;
+use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{LogId, QueryResult, StoreQuery};
 use stentor_entity_core::delivery::entry::{LogEntry, contact};
-use stentor_xmpp::Stanza;
+use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
 
 const NS: &str = "urn:xmpp:message-correct:0";
 /// Messages that are searched on each side. Clients correct only their last ones.
 const SEARCH_WINDOW: u32 = 200;
+/// Moderated messages that a room remembers.
+const MODERATED_MAX: usize = 200;
+/// The limit for the id that a client has given a remembered message.
+const ID_BYTES_MAX: usize = 256;
+
+/// The newest messages that moderators have retracted, each with its occupant id and the id that its client gave it.
+#[derive(Debug, Default)]
+pub(super) struct ModeratedMessages(BTreeMap<LogId, (String, String)>);
+
+impl ModeratedMessages {
+    /// Remembers a stored message if it is the tombstone of a moderated one.
+    pub(super) fn record(&mut self, id: LogId, message: &Stanza) {
+        let Some(retracted) = message.child("retracted", ns::RETRACT) else { return };
+        if retracted.child("moderated", ns::MODERATE).is_some()
+            && let Some(author) = occupant_id(message)
+            && let Some(name) = message.id().filter(|name| name.len() <= ID_BYTES_MAX)
+        {
+            self.0.insert(id, (author, name.to_owned()));
+        }
+        if self.0.len() > MODERATED_MAX {
+            self.0.pop_first();
+        }
+    }
+}
+
+impl Room {
+    /// Refuses the correction of a message that a moderator has retracted, which would show its text again.
+    pub(super) fn check_correction(&self, user: &BareJid, correction: &Stanza) -> Result<(), StanzaError> {
+        let Some(replaced) = replaced_id(correction) else { return Ok(()) };
+        let target = (self.occupant_id_key.occupant_id(user).to_string(), replaced);
+        let Some((id, _)) = self.log.moderated.0.iter().rfind(|(_, message)| **message == target) else {
+            return Ok(());
+        };
+        let is_id_reused = self.history.since(*id).any(|later| {
+            later.stanza.id() == Some(&target.1) && self.has_occupant_id_of(user, &later.stanza)
+        });
+        if is_id_reused {
+            return Ok(());
+        }
+        Err(StanzaError::new(StanzaCondition::Forbidden).with_text("A moderator has retracted this message."))
+    }
+}
 
 /// The id of the message that this one corrects.
 fn replaced_id(stanza: &Stanza) -> Option<String> {

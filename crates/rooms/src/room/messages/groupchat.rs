@@ -104,6 +104,7 @@ impl Room {
         if speaker.role < min_role {
             return Err(StanzaCondition::Forbidden.into());
         }
+        self.check_correction(&speaker.user, &stanza)?;
         let mut predecessor = None;
         if stanza.has_child("retract", ns::RETRACT) {
             self.check_retractions()?;

@@ -1,6 +1,7 @@
 //! The messages in a room's log. Each is stored with the id of the message before it, so a gap in the log is noticed.
 //! Without an archive, the log has only the history, and the last messages for readers that catch up.
 
+use super::corrections::ModeratedMessages;
 use crate::room::{Room, RoomFact, RoomQuery};
 use std::collections::VecDeque;
 use stentor_engine::{Effects, LogId, LogRow, Now, QueryResult, StoreQuery};
@@ -29,6 +30,7 @@ pub(crate) struct RoomLogState {
     retained: VecDeque<LogId>,
     /// The number of entries that were read so far, while the room reads older ones.
     loading: Option<u32>,
+    pub(super) moderated: ModeratedMessages,
 }
 
 impl RoomLogState {
@@ -151,6 +153,7 @@ impl Room {
             if self.log.retained.len() < RETAINED_MAX {
                 self.log.retained.push_front(message.id);
             }
+            self.log.moderated.record(message.id, &message.stanza);
             if message.is_history() {
                 self.history.push_older(message);
             }

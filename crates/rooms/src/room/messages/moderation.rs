@@ -341,7 +341,9 @@ impl Room {
         effects: &mut Effects,
     ) {
         self.withdraw_message(now, id, &message, effects);
-        let value = LogEntry { stanza: tombstone(&message.stanza, retracted), ..message }.to_bytes();
+        let stanza = tombstone(&message.stanza, retracted);
+        self.log.moderated.record(id, &stanza);
+        let value = LogEntry { stanza, ..message }.to_bytes();
         effects.write(StoreWrite::Amend { id, value: Some(value) });
     }
 

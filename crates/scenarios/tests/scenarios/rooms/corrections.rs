@@ -15,6 +15,12 @@ fn writes(scenario: &mut Scenario, client: &str, (id, replaces): (&str, &str), t
     named.and_then(|rest| rest.split('\'').next()).expect("a stanza id").to_owned()
 }
 
+fn moderates(scenario: &mut Scenario, name: &str) {
+    let retract = "<retract xmlns='urn:xmpp:message-retract:1'/>";
+    let moderate = format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{name}'>{retract}</moderate>");
+    scenario.sends(A, &format!("<iq type='set' id='m' to='{R}'>{moderate}</iq>"));
+}
+
 #[test]
 fn retraction_of_one_version_removes_all() {
     let cases = [Scenario::archiving as fn() -> Scenario, Scenario::new].into_iter();
@@ -33,22 +39,50 @@ fn retraction_of_one_version_removes_all() {
         writes(&mut scenario, B, ("1", ""), "stays later");
         writes(&mut scenario, B, ("6", "1"), "stays corrected");
         let name = &names[version];
-        let retract = "<retract xmlns='urn:xmpp:message-retract:1'";
         if is_own {
-            scenario.sends(
-                B,
-                &format!("<message to='{R}' type='groupchat' id='r'>{retract} id='{name}'/></message>"),
-            );
+            let retract = format!("<retract xmlns='urn:xmpp:message-retract:1' id='{name}'/>");
+            scenario.sends(B, &format!("<message to='{R}' type='groupchat' id='r'>{retract}</message>"));
         } else {
-            let moderate =
-                format!("<moderate xmlns='urn:xmpp:message-moderate:1' id='{name}'>{retract}/></moderate>");
-            scenario.sends(A, &format!("<iq type='set' id='m' to='{R}'>{moderate}</iq>"));
+            moderates(&mut scenario, name);
         }
         scenario.sends(C, &join("carol"));
         for text in [scenario.take(C).concat(), scenario.log_of_room(R).concat()] {
             let counts = ["secret", "<body>stays"].map(|part| text.matches(part).count());
             assert_eq!(counts, [0, 4], "version {version}, own: {is_own}: {text}");
         }
+    }
+}
+
+#[test]
+fn correction_does_not_bring_back_a_moderated_message() {
+    for is_reloaded in [false, true] {
+        let mut scenario = Scenario::archiving();
+        scenario.come_online(&[A, B]);
+        scenario.sends(A, &join("ann"));
+        configures(&mut scenario, A, &[]);
+        entered(&mut scenario, &[(B, "bob")]);
+        let name = writes(&mut scenario, B, ("1", ""), "insult");
+        writes(&mut scenario, B, ("2", "1"), "insult");
+        moderates(&mut scenario, &name);
+        if is_reloaded {
+            scenario.room_dies(R);
+            scenario.advance_time(30);
+        }
+        for version in ["1", "2"] {
+            scenario.clear();
+            let replace = format!("<replace xmlns='urn:xmpp:message-correct:0' id='{version}'/>");
+            let content = format!("<body>insult</body>{replace}");
+            scenario
+                .sends(B, &format!("<message to='{R}' type='groupchat' id='c{version}'>{content}</message>"));
+            assert!(!scenario.take(A).concat().contains("insult"), "{is_reloaded}");
+            assert!(scenario.take(B).concat().contains("<forbidden"), "{is_reloaded}");
+        }
+        assert!(!scenario.log_of_room(R).concat().contains("insult"));
+
+        // Another person has an own message with that id, and some clients use an id again.
+        writes(&mut scenario, A, ("5", "1"), "stays");
+        writes(&mut scenario, B, ("1", ""), "stays");
+        writes(&mut scenario, B, ("6", "1"), "stays");
     }
 }
 
