@@ -118,8 +118,8 @@ impl AccountListener for RoomMemberships {
         } else if account.status().exists || account.may_be_created() {
             account.add(room);
         }
-        if notice.is_silent_addition {
-            account.emit(AccountFact::SilentlyAdded(room));
+        if let Some(is_member) = notice.is_member_silently {
+            account.emit(AccountFact::SilentMembershipChange { room, is_member });
         }
         FilterStep::CONSUMED
     }

@@ -7,11 +7,11 @@ pub(crate) mod block_lists;
 pub(crate) mod components;
 pub(crate) mod conversations;
 pub(crate) mod groups;
+pub(crate) mod membership_notices;
 pub(crate) mod memberships;
 pub(crate) mod name_changes;
 pub(crate) mod pep;
 pub(crate) mod push;
-pub(crate) mod removal_notices;
 pub(crate) mod repeated_invitations;
 pub(crate) mod reports;
 pub(crate) mod scripts;
@@ -36,7 +36,7 @@ macro_rules! each_of_account {
             pep::PepListener,
             // Before the trace, which shows whether a message has woken a phone.
             push::PushListener,
-            removal_notices::RemovalNotices,
+            membership_notices::MembershipNotices,
             repeated_invitations::LastInvitation,
             reports::AbuseReportListener,
             // After all listeners that handle requests, so that a script cannot take one of theirs.

@@ -112,10 +112,10 @@ pub(crate) enum AccountFact<'a> {
     Subscription(&'a str),
     /// A room to which the account subscribes has got another name, or was closed or opened for writing.
     RoomDetailsChanged(&'a BareJid, &'a RoomDetails),
-    /// The account has become a member, an admin or an owner of this room, and no notice of that waits for a client.
-    SilentlyAdded(&'a str),
-    /// The account has got a subscription to this room, and no notice of that waits for a client.
-    SilentlySubscribed(&'a str),
+    /// The account's membership in a room has begun or ended, and no notice of that waits for a client.
+    SilentMembershipChange { room: &'a str, is_member: bool },
+    /// The account's subscription to a room has begun or ended, and no notice of that waits for a client.
+    SilentSubscriptionChange { room: &'a str, is_subscribed: bool },
     /// A listener has read the subscriptions to these rooms, which are not loaded with the account. Only those with a
     /// record exist.
     SubscriptionsRead { rooms: &'a [Box<str>], records: &'a [StoredRecord] },

@@ -1,7 +1,7 @@
 //! Elements between rooms, their service, accounts and operators. [`super::occupant_session`] has those about positions
 //! in a log.
 
-use super::{ChildElements, FlagAttribute, SortedJsonContent, TextChildren};
+use super::{ChildElements, SortedJsonContent, TextChildren};
 use crate::Hosts;
 use crate::protocol::InternalElement;
 use stentor_engine::{EntityKey, LogId};
@@ -13,9 +13,9 @@ pub(super) const NS: &str = "urn:stentor:rooms:1";
 elements! { NS;
     /// An operator creates the room.
     CreateRoom = "found" -> () { owner: BareJid }
-    /// From a room to an account: whether the room stores something about it, and from format level 6, whether it has
-    /// just become a member without a notice.
-    RoomMembershipNotice = "belongs" { is: bool, is_silent_addition: bool = FlagAttribute("silent", "1") }
+    /// From a room to an account: whether the room stores something about it. From format level 6, a change without a
+    /// notice also says whether it is a member now.
+    RoomMembershipNotice = "belongs" { is: bool, is_member_silently: Option<bool> = "silent-member" }
     /// From a room to an account: the room will never retransmit its reliable messages up to this one.
     ForwardsSettled = "settled" { id: LogId }
     /// From an account to a room that stores something about it: it was removed.

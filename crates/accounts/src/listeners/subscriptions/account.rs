@@ -262,7 +262,10 @@ impl AccountMucSubView<'_> {
     }
 
     /// Passes on the part of a room's message that is meant for the clients, if it has one.
-    fn show_change(&mut self, stanza: &Stanza) {
+    fn show_change(&mut self, room: &str, is_subscribed: bool, stanza: &Stanza) {
+        if !stanza.has_child("no-permanent-store", ns::HINTS) {
+            self.emit(AccountFact::SilentSubscriptionChange { room, is_subscribed });
+        }
         let notice = client_part(stanza);
         if notice.has_child("no-store", ns::HINTS) {
             self.receive_transient(notice);
@@ -322,7 +325,7 @@ impl AccountMucSubView<'_> {
                 self.record_change(name);
                 self.deliver_room(&room, None);
                 self.save(name);
-                self.show_change(stanza);
+                self.show_change(name, false, stanza);
             }
         }
     }
@@ -345,10 +348,7 @@ impl AccountMucSubView<'_> {
         self.record_change(room.as_str());
         self.save(room.as_str());
         self.is_due = true;
-        if !stanza.has_child("no-permanent-store", ns::HINTS) {
-            self.emit(AccountFact::SilentlySubscribed(room.as_str()));
-        }
-        self.show_change(stanza);
+        self.show_change(room.as_str(), true, stanza);
     }
 
     fn store_details(&mut self, room: &BareJid, details: &RoomDetails) {

@@ -38,23 +38,24 @@ impl Room {
         }
         let joined_after =
             if to.affiliation >= RoomAffiliation::Member { self.hidden_until(user).0 } else { 0 };
-        let is_new_member = to.affiliation >= RoomAffiliation::Member
-            && self.members.affiliation(user).is_none_or(|old| old.affiliation < RoomAffiliation::Member);
+        let was_member = self.has_membership(user);
         self.members.set_affiliation(user, AffiliationRecord { joined_after, ..to }, effects);
-        if is_new_member
-            && self.notice_style() == NoticeStyle::Silent
-            && self.hosts.level >= FormatLevel::NEWEST
-        {
-            self.post_membership(
-                now,
-                user,
-                &RoomMembershipNotice { is: true, is_silent_addition: true },
-                effects,
-            );
+        if self.reports_silent_changes() && was_member != self.has_membership(user) {
+            self.post_membership(now, user, effects);
         } else {
             self.notify_membership(now, user, had_data, effects);
         }
         self.emit_fact(now, RoomFact::Affiliated { user, before, actor }, effects);
+    }
+
+    /// True if this person is stored as a member, an admin or an owner.
+    fn has_membership(&self, user: &BareJid) -> bool {
+        self.members.affiliation(user).is_some_and(|record| record.affiliation >= RoomAffiliation::Member)
+    }
+
+    /// True if this event sends no notices, so that accounts have to withdraw those that it outdates.
+    fn reports_silent_changes(&self) -> bool {
+        self.notice_style() == NoticeStyle::Silent && self.hosts.level >= FormatLevel::NEWEST
     }
 
     /// True if something is stored about this person.
@@ -88,24 +89,16 @@ impl Room {
         had_data: bool,
         effects: &mut Effects,
     ) {
-        let has_data = self.has_data_about(user);
-        if had_data != has_data {
-            self.post_membership(
-                now,
-                user,
-                &RoomMembershipNotice { is: has_data, is_silent_addition: false },
-                effects,
-            );
+        if had_data != self.has_data_about(user) {
+            self.post_membership(now, user, effects);
         }
     }
 
-    fn post_membership(
-        &mut self,
-        now: Now,
-        user: &BareJid,
-        notice: &RoomMembershipNotice,
-        effects: &mut Effects,
-    ) {
+    fn post_membership(&mut self, now: Now, user: &BareJid, effects: &mut Effects) {
+        let notice = RoomMembershipNotice {
+            is: self.has_data_about(user),
+            is_member_silently: self.reports_silent_changes().then(|| self.has_membership(user)),
+        };
         if let Some(account @ EntityKey::User(_)) = self.hosts.entity_of(&user.to_jid()) {
             self.delivery.post(now, account, notice.to_message(&self.jid, user), effects);
         }

@@ -47,6 +47,27 @@ fn offline_member_who_is_added_again_gets_no_notice_of_the_removal() {
 }
 
 #[test]
+fn offline_member_who_is_removed_silently_gets_no_notice_of_the_addition() {
+    const OTHER: &str = "other@rooms.a.example";
+    for crashes in [false, true] {
+        let mut scenario = chat(&[]);
+        scenario.account(CAROL);
+        for (room, notice) in [(R, "Outdated"), (OTHER, "Welcome")] {
+            let notice = Some(notice.to_owned());
+            declares(&mut scenario, room, &RoomDeclaration { notice, ..declaration(&[ALICE, CAROL], &[]) });
+        }
+        if crashes {
+            scenario.crashes();
+        }
+        removes_carol(&mut scenario, R, None);
+        logs_in(&mut scenario, C);
+        let got = scenario.take(C).concat();
+        assert!(!got.contains(R), "{got}");
+        assert!(got.contains("Welcome") && got.contains("<subscribe "), "{got}");
+    }
+}
+
+#[test]
 fn sleeping_app_gets_the_last_messages_of_an_ended_subscription() {
     const LAPTOP: &str = "carol@a.example/laptop";
     let mut scenario = chat(&[]);

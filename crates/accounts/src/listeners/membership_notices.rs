@@ -1,5 +1,5 @@
-//! Withdraws a room's notice that a membership or a subscription has ended, if that begins again silently before a client
-//! has the notice. Otherwise the person would learn only of the end.
+//! Withdraws a room's notice that a membership or a subscription has begun or ended, if that is reversed silently before a
+//! client has the notice. Otherwise the person would learn only of the outdated change.
 //!
 //! The account remembers such notices, because finding them would read all of its offline messages for each new room.
 
@@ -10,82 +10,92 @@ use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{Jid, Stanza, ns};
 
-/// The record of [`RemovalNotices`] in the collection `state`. From format level 6.
-const RECORD: &str = "removals";
+/// The record of [`MembershipNotices`] in the collection `state`. From format level 6.
+const RECORD: &str = "notices";
 /// Notices that are remembered. An older one is delivered in any case.
 const NOTICES_MAX: usize = 200;
 
 /// The notices that may still wait for a client, the oldest first.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct RemovalNotices {
-    notices: Vec<RemovalNotice>,
+pub(crate) struct MembershipNotices {
+    notices: Vec<MembershipNotice>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct RemovalNotice {
+struct MembershipNotice {
     room: Box<str>,
-    kind: RemovalKind,
+    kind: NoticeKind,
     /// Its entry in the account's log.
     id: u64,
 }
 
-/// The relation to a room whose end a notice reports.
+/// The change that a notice reports.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum RemovalKind {
-    Membership,
-    Subscription,
+enum NoticeKind {
+    Added,
+    Removed,
+    Subscribed,
+    Unsubscribed,
 }
 
-impl RemovalKind {
-    /// Classifies a room's message. `None` if it is no notice of a removal.
+impl NoticeKind {
+    /// Classifies a room's message. `None` if it is no such notice.
     fn of(notice: &Stanza) -> Option<Self> {
         if let Some(x) = notice.child("x", ns::MUC_USER) {
-            let affiliation = x.child("item", ns::MUC_USER)?.attribute("affiliation")?;
-            return matches!(affiliation, "none" | "outcast").then_some(Self::Membership);
+            return match x.child("item", ns::MUC_USER)?.attribute("affiliation")? {
+                "none" | "outcast" => Some(Self::Removed),
+                _ => Some(Self::Added),
+            };
         }
         let event = notice.child("event", ns::PUBSUB_EVENT)?;
         let item = event.child("items", ns::PUBSUB_EVENT)?.child("item", ns::PUBSUB_EVENT)?;
-        item.child("unsubscribe", ns::MUCSUB).map(|_| Self::Subscription)
+        let subscribed = item.child("subscribe", ns::MUCSUB).map(|_| Self::Subscribed);
+        subscribed.or_else(|| item.child("unsubscribe", ns::MUCSUB).map(|_| Self::Unsubscribed))
     }
 }
 
-type RemovalNoticesView<'a> = AccountView<'a, RemovalNotices>;
+type MembershipNoticesView<'a> = AccountView<'a, MembershipNotices>;
 
-impl AccountListener for RemovalNotices {
+impl AccountListener for MembershipNotices {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
         &[(RECORD, |state, record| *state = stored::decode(record).unwrap_or_default())];
 
     #[inline]
-    fn on_fact(account: &mut RemovalNoticesView<'_>, fact: AccountFact<'_>) {
+    fn on_fact(account: &mut MembershipNoticesView<'_>, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Stored(id, entry) if !entry.is_archived => account.remember(id, &entry.stanza),
-            AccountFact::SilentlyAdded(room) => account.withdraw(room, RemovalKind::Membership),
-            AccountFact::SilentlySubscribed(room) => account.withdraw(room, RemovalKind::Subscription),
+            AccountFact::SilentMembershipChange { room, is_member } => {
+                account.withdraw(room, if is_member { NoticeKind::Removed } else { NoticeKind::Added });
+            }
+            AccountFact::SilentSubscriptionChange { room, is_subscribed } => {
+                let outdated = if is_subscribed { NoticeKind::Unsubscribed } else { NoticeKind::Subscribed };
+                account.withdraw(room, outdated);
+            }
             _ => {}
         }
     }
 }
 
-impl RemovalNoticesView<'_> {
+impl MembershipNoticesView<'_> {
     /// Remembers a stored message, if it is such a notice.
     fn remember(&mut self, id: LogId, message: &Stanza) {
         let is_room = |from: &&Jid| from.is_bare() && self.hosts().is_room_service(from.domain());
         let Some(room) = message.from().filter(is_room) else { return };
-        let Some(kind) = RemovalKind::of(message) else { return };
+        let Some(kind) = NoticeKind::of(message) else { return };
         if self.hosts().level < FormatLevel::NEWEST {
             return;
         }
         let mut notices = std::mem::take(&mut self.notices);
         notices.retain(|notice| self.is_waiting(LogId(notice.id)));
         notices.drain(..(notices.len() + 1).saturating_sub(NOTICES_MAX));
-        notices.push(RemovalNotice { room: room.as_str().into(), kind, id: id.0 });
+        notices.push(MembershipNotice { room: room.as_str().into(), kind, id: id.0 });
         self.notices = notices;
         self.store();
     }
 
-    fn withdraw(&mut self, room: &str, kind: RemovalKind) {
-        let is_outdated = |notice: &RemovalNotice| *notice.room == *room && notice.kind == kind;
+    fn withdraw(&mut self, room: &str, kind: NoticeKind) {
+        let is_outdated = |notice: &MembershipNotice| *notice.room == *room && notice.kind == kind;
         if !self.existing_state().is_some_and(|state| state.notices.iter().any(is_outdated)) {
             return;
         }
