@@ -3,8 +3,8 @@
 
 use super::item::ItemRecord;
 use super::options::{
-    ITEMS_MAX, MAX, NodeHost, NodeOptionError, OptionText, PAYLOAD_MAX, is_noop_option, normalise, row,
-    treats_zero_as_default,
+    ITEMS_MAX, MAX, NodeHost, NodeOptionError, OptionText, PAYLOAD_MAX, is_missing_choice, is_noop_option,
+    normalise, row, treats_zero_as_default,
 };
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -297,7 +297,9 @@ impl NodeConfig {
             return Err(NodeOptionError::Collection);
         }
         let mut config = self.clone();
-        for (name, values) in form.fields() {
+        for (name, values) in
+            form.fields().filter(|(name, values)| !is_missing_choice(node_host, name, values))
+        {
             match config.set(node_host, name, values) {
                 Ok(()) | Err(NodeOptionError::Unknown) => {}
                 Err(error) => return Err(error),
@@ -356,6 +358,13 @@ mod tests {
             let changed = config.with_publish_options(NodeHost::Account, &submitted(requested)).unwrap();
             assert_eq!(changed == config, *is_same, "{has:?} {requested:?}");
         }
+    }
+
+    #[test]
+    fn empty_choice_keeps_its_value() {
+        let config = NodeConfig::with_options(&[("access_model", "whitelist")]);
+        let form = submitted(&[("pubsub#access_model", ""), ("pubsub#publish_model", "")]);
+        assert_eq!(config.submit(NodeHost::Account, &form), Ok(config));
     }
 
     #[test]

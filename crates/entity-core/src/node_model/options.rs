@@ -239,6 +239,15 @@ pub(super) fn is_noop_option(name: &str, values: &[String]) -> bool {
     })
 }
 
+/// True for an empty field of an option that always has one of several values. Converse.js submits each such option in this
+/// way unless it changes it, and Prosody accepts that.
+pub(super) fn is_missing_choice(node_host: NodeHost, name: &str, values: &[String]) -> bool {
+    let Some(option_spec) = row(name.strip_prefix("pubsub#").unwrap_or(name)) else { return false };
+    let needs_choice =
+        matches!(option_spec.kind(node_host), OptionType::OneOf(_)) && !option_spec.3.is_empty();
+    needs_choice && values.iter().all(String::is_empty)
+}
+
 /// The values that an option can have, in words.
 pub(super) fn describe_allowed_values(name: &str, node_host: NodeHost) -> Option<String> {
     let values = match row(name)?.kind(node_host) {
