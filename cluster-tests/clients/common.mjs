@@ -1,9 +1,11 @@
 // What the stories of browsers and of web clients' libraries share. A story prints a line for each step, and ends with 1 if one
 // fails.
 import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
 
 // Milliseconds that anything may take.
 export const DEADLINE = 120_000;
+const POLL_MS = 100;
 
 // Runs a story, which gets a function that says what it has done.
 export async function tell(story, failed = () => {}) {
@@ -23,6 +25,15 @@ export const within = (what, start) => new Promise((done, failed) => {
   const timer = setTimeout(() => failed(new Error(`${what}: nothing after ${DEADLINE} ms`)), DEADLINE);
   start((value) => { clearTimeout(timer); done(value); }, (why) => { clearTimeout(timer); failed(why); });
 });
+
+// The first result of `attempt` that is true.
+export async function until(what, attempt) {
+  for (const end = Date.now() + DEADLINE; Date.now() < end; await pause(POLL_MS)) {
+    const result = await attempt();
+    if (result) return result;
+  }
+  throw new Error(`${what}: nothing after ${DEADLINE} ms`);
+}
 
 // What came, and a way to wait for it.
 export class Inbox {

@@ -60,6 +60,11 @@ export async function turnTo(page, jid) {
   await page.waitForSelector(`converse-chat[jid="${jid}"] textarea.chat-textarea`, { visible: true });
 }
 
+export async function enter(page, room) {
+  await (await page.waitForSelector(`a.open-room[data-room-jid="${room}"]`)).evaluate((link) => link.click());
+  await page.waitForSelector(`converse-muc[jid="${room}"] textarea.chat-textarea`, { visible: true });
+}
+
 export async function say(page, text) {
   await page.type("textarea.chat-textarea", text);
   await page.keyboard.press("Enter");

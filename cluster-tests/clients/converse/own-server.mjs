@@ -4,23 +4,12 @@ import { once } from "node:events";
 import { mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
-import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { DEADLINE } from "../common.mjs";
+import { until } from "../common.mjs";
 
 const CHAT = fileURLToPath(new URL("node_modules/converse.js/dist", import.meta.url));
 const POSTGRES = fileURLToPath(new URL("../../../scripts/lib/postgres.sh", import.meta.url));
-const POLL_MS = 100;
-
-// The first result of `attempt` that is true.
-export async function until(what, attempt) {
-  for (const end = Date.now() + DEADLINE; Date.now() < end; await pause(POLL_MS)) {
-    const result = await attempt();
-    if (result) return result;
-  }
-  throw new Error(`${what}: nothing after ${DEADLINE} ms`);
-}
 
 async function freeAddress() {
   const listener = createServer().listen(0, "127.0.0.1");

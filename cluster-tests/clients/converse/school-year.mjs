@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
-import { tell } from "../common.mjs";
+import { tell, until } from "../common.mjs";
 import { blank, close, consoles, open, turnTo } from "./browser.mjs";
 import { enter, fill, fits, isClean, press, shows, tick } from "./console-pages.mjs";
-import { OwnServer, until } from "./own-server.mjs";
+import { OwnServer } from "./own-server.mjs";
 import { ANNA, BEN, CEM, DORA, EVA, TEACHER, TEACHER_OF_OTHERS, schoolOf } from "./school-list.mjs";
 
 const [program, folder] = process.argv.slice(2), size = Number(process.argv[4]), isCluster = process.argv[5] === "cluster";

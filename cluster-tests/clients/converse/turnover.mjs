@@ -2,7 +2,7 @@
 // changes her team and changes back.
 import assert from "node:assert/strict";
 import { operate, tell } from "../common.mjs";
-import { blank, close, consoles, open, say, sees } from "./browser.mjs";
+import { blank, close, consoles, enter, open, say, sees } from "./browser.mjs";
 
 const [url, domain, password] = process.argv.slice(2);
 const [alice, bob, carol] = ["alice", "bob", "carol"].map((name) => `${name}@${domain}`);
@@ -20,11 +20,6 @@ async function shows(page, contacts, group) {
   await lists(page, ".open-rooms-list a.open-room", "data-room-jid", [roomOf(group)]);
 }
 
-async function enter(page, group) {
-  await (await page.waitForSelector(`a.open-room[data-room-jid="${roomOf(group)}"]`)).evaluate((link) => link.click());
-  await page.waitForSelector("converse-muc textarea.chat-textarea", { visible: true });
-}
-
 // Closes the page, lets the operator run a command, and opens the page again. The browser remembers the login.
 async function nextShift(page, ...command) {
   const context = page.browserContext();
@@ -39,7 +34,7 @@ async function story(step) {
   await operate("group", "create", kitchen, alice, carol, "--room");
   await operate("group", "create", garden, bob, "--room");
   const colleague = await open(url, carol, password);
-  await enter(colleague, kitchen);
+  await enter(colleague, roomOf(kitchen));
   await say(colleague, "Soup");
   await sees(colleague, "Soup");
   await colleague.close();
@@ -47,7 +42,7 @@ async function story(step) {
 
   let page = await open(url, alice, password);
   await shows(page, [bob, carol], kitchen);
-  await enter(page, kitchen);
+  await enter(page, roomOf(kitchen));
   await sees(page, "Soup");
   const listed = await page.$eval("converse-muc", ({ model }) => model.occupants.map((one) => [one.get("jid"), one.get("affiliation")]));
   assert.deepEqual(listed.sort(), [[alice, "member"], [carol, "member"]]);

@@ -5,6 +5,7 @@ const { converse } = window;
 const { Stanza, Strophe, sizzle, stx, u } = converse.env;
 const CHANNEL_SEARCH = "urn:xmpp:channel-search:0:search";
 const NICKNAME = "http://jabber.org/protocol/nick";
+const KICKED = "307";
 // Members may see each other's addresses, because end-to-end encryption needs them.
 const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
 
@@ -221,11 +222,22 @@ function reloadAfterRefusal(api) {
   }));
 }
 
+// A restriction or a block takes the user out of a room as if they had left, with no status code. Converse then still shows them in it.
+function showRemovals(_api, { exports }) {
+  const { prototype } = exports.MUC;
+  const { handleDisconnection } = prototype;
+  prototype.handleDisconnection = function (presence) {
+    const isJoined = this.session.get("connection_status") === converse.ROOMSTATUS.ENTERED && presence.nick === this.get("nick");
+    const hasReason = presence.codes.some((code) => code.startsWith("3"));
+    return handleDisconnection.call(this, isJoined && !hasReason ? { ...presence, codes: [KICKED] } : presence);
+  };
+}
+
 converse.plugins.add("stentor", {
   initialize() {
     const adaptations = [
       showDomain, makeRoomsPrivate, searchOwnRooms, createChatsOnce, keepInvitationsOutOfChats, ignoreServerAsContact,
-      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames, reloadAfterRefusal,
+      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames, reloadAfterRefusal, showRemovals,
     ];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },
