@@ -118,6 +118,24 @@ fn directory_sync_keeps_an_operators_ban() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
+fn name_of_a_leaver_that_is_used_again_can_be_handed_over() {
+    let slapd = Slapd::start("", &["juliet", "romeo"].map(user_entry).concat());
+    let server = start(&settings(&slapd, NO_ROUNDS, ""));
+    sync(&server);
+    slapd.change(&delete(&dn("romeo")));
+    assert_eq!(names(&sync(&server), "disabled").len(), 1);
+
+    slapd.change(&user_entry("romeo"));
+    let report = sync(&server);
+    assert_eq!(["disabled", "problems"].map(|list| names(&report, list).len()), [0, 1], "{report}");
+    let shown = run_command(&server, "user show romeo@DOMAIN").unwrap().to_string();
+    assert!(shown.contains("another person"), "{shown}");
+    run_command(&server, "user enable romeo@DOMAIN").unwrap();
+    assert_eq!(outcome(&server, "romeo", PASSWORD), "success");
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
 fn reused_name_opens_no_old_account() {
     let slapd = Slapd::start("", &["juliet", "romeo"].map(user_entry).concat());
     let server = start(&settings(&slapd, NO_ROUNDS, ""));

@@ -183,7 +183,7 @@ async fn check_account(
         None if context.providers.is_reserved(jid).await? => (AdmissionOutcome::Reserved, ""),
         None => (AdmissionOutcome::Created, "there is no account yet; the first login creates it"),
         Some(state) if state.has_other_identity(identity) => (AdmissionOutcome::OtherIdentity, ""),
-        Some(state) if state.is_suspended => {
+        Some(state) if state.suspension.is_some() => {
             (AdmissionOutcome::Admitted, "the provider had disabled the account; a login enables it")
         }
         Some(state) if state.is_disabled => (AdmissionOutcome::Disabled, ""),

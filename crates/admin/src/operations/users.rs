@@ -208,7 +208,8 @@ impl Operation for Enable {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         // If the provider has given the name to another person, this hands the account over with its data.
-        if context.providers.external_state(&self.jid).await?.is_some_and(|state| state.is_suspended) {
+        if context.providers.external_state(&self.jid).await?.is_some_and(|state| state.suspension.is_some())
+        {
             caller.require_administrator("enabling an account that its login provider has disabled")?;
         }
         // The provider can disable the account after that check, so the account repeats it.

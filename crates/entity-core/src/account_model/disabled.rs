@@ -43,11 +43,6 @@ pub enum DisabledBy {
     OtherPerson,
 }
 
-/// True if this record was written for a login provider, which can also lift it.
-pub fn is_suspension(value: &[u8]) -> bool {
-    DisabledRecord::recover(value).is_suspension()
-}
-
 impl DisabledRecord {
     /// The record of an account that has been disabled since the time `since`.
     pub fn new(since: u64, reason: Option<&str>, by: Option<DisabledBy>) -> Self {

@@ -12,7 +12,7 @@ mod removed;
 pub mod status;
 
 pub use creation::CreationRecord;
-pub use disabled::{DISABLED, DisabledBy, DisabledRecord, PendingDeletion, is_suspension};
+pub use disabled::{DISABLED, DisabledBy, DisabledRecord, PendingDeletion};
 pub use external::{EXTERNAL, ExternalIdentity};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};

@@ -2,8 +2,9 @@
 
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{
-    CREDENTIALS, CreationRecord, DISABLED, EXTERNAL, ExternalIdentity, PASSWORD_WAS_RESET, collection,
-    is_issued_before_removal, is_name_reserved, is_new_password, is_suspension, removed_name_query,
+    CREDENTIALS, CreationRecord, DISABLED, DisabledBy, DisabledRecord, EXTERNAL, ExternalIdentity,
+    PASSWORD_WAS_RESET, collection, is_issued_before_removal, is_name_reserved, is_new_password,
+    removed_name_query,
 };
 use stentor_entity_core::protocol::accounts::{
     AdmitLogin, AdmitLoginResponse, CreateExternalAccount, ExpireSessions, SuspendAccount,
@@ -40,8 +41,8 @@ pub struct ExternalAccountState {
     pub identity: ExternalIdentity,
     /// True if anybody has disabled it.
     pub is_disabled: bool,
-    /// True if the provider has disabled it.
-    pub is_suspended: bool,
+    /// The reason for which the provider has disabled it, if it has.
+    pub suspension: Option<DisabledBy>,
 }
 
 impl ExternalAccountState {
@@ -86,11 +87,12 @@ impl ProviderRegistry {
             return Err(no_response_error());
         };
         let external = external.as_ref().and_then(|record| ExternalIdentity::parse(&record.value));
+        let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
         Ok(account.as_ref().map(|_| ExternalAccountState {
             is_external: external.is_some(),
             identity: external.unwrap_or_default(),
             is_disabled: disabled.is_some(),
-            is_suspended: disabled.as_ref().is_some_and(|record| is_suspension(&record.value)),
+            suspension: disabled.filter(DisabledRecord::is_suspension).and_then(|disabled| disabled.by),
         }))
     }
 
@@ -340,7 +342,7 @@ mod tests {
         let mut identity = ExternalIdentity::default();
         identity.password_changed = Some("134432757000000000".to_owned());
         let account =
-            ExternalAccountState { is_external: true, identity, is_disabled: false, is_suspended: false };
+            ExternalAccountState { is_external: true, identity, is_disabled: false, suspension: None };
         for (issuer, expected) in [("ldap", true), ("http", false)] {
             let person = ProviderIdentity {
                 issuer: issuer.to_owned(),

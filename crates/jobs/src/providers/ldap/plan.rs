@@ -1,5 +1,6 @@
 //! Decides which change each account needs, and limits the changes of one round.
 
+use stentor_entity_core::account_model::DisabledBy;
 use stentor_logins::ldap::LdapUserStatus;
 use stentor_xmpp::BareJid;
 
@@ -16,6 +17,8 @@ pub(super) enum LdapAccountChange {
     Relink,
     Enable,
     Disable(DisableReason),
+    /// The account of a leaver stays disabled, and records that another person has the name now.
+    Dispute,
 }
 
 /// Why an account is disabled.
@@ -48,9 +51,15 @@ pub(super) fn decide(
         |disable_reason| (!account.is_disabled).then_some(LdapAccountChange::Disable(disable_reason));
     match status {
         Some(LdapUserStatus::Enabled { identity, .. }) if account.has_other_identity(identity) => {
-            disable(DisableReason::OtherIdentity)
+            if account.suspension == Some(DisabledBy::Provider) {
+                Some(LdapAccountChange::Dispute)
+            } else {
+                disable(DisableReason::OtherIdentity)
+            }
         }
-        Some(LdapUserStatus::Enabled { .. }) if account.is_suspended => Some(LdapAccountChange::Enable),
+        Some(LdapUserStatus::Enabled { .. }) if account.suspension.is_some() => {
+            Some(LdapAccountChange::Enable)
+        }
         Some(LdapUserStatus::Enabled { identity, .. }) => (!account.is_linked_to(identity)
             || account.is_password_outdated(identity))
         .then_some(LdapAccountChange::Link),
@@ -114,11 +123,13 @@ mod tests {
             let issuer = if words.contains("jwt") { "jwt" } else { "ldap" };
             identity.id = words.contains('1').then(|| "1".to_owned());
             identity.issuer = (!words.contains("old")).then(|| issuer.to_owned());
+            let suspension = [("suspended", DisabledBy::Provider), ("disputed", DisabledBy::OtherPerson)];
+            let suspension = suspension.into_iter().find_map(|(word, by)| words.contains(word).then_some(by));
             ExternalAccountState {
                 is_external: !words.contains("local"),
                 identity,
-                is_disabled: words.contains("banned") || words.contains("suspended"),
-                is_suspended: words.contains("suspended"),
+                is_disabled: words.contains("banned") || suspension.is_some(),
+                suspension,
             }
         };
         let disable = |disable_reason| Some(LdapAccountChange::Disable(disable_reason));
@@ -130,7 +141,8 @@ mod tests {
             (identity("1"), Some("1 suspended"), Some(LdapAccountChange::Enable)),
             (identity("1"), Some("1 banned"), None),
             (identity("2"), Some("1"), disable(DisableReason::OtherIdentity)),
-            (identity("2"), Some("1 suspended"), None),
+            (identity("2"), Some("1 suspended"), Some(LdapAccountChange::Dispute)),
+            (identity("2"), Some("1 disputed"), None),
             (identity("2"), Some("1 jwt"), Some(LdapAccountChange::Link)),
             (identity("2"), Some("1 old"), disable(DisableReason::OtherIdentity)),
             (identity("1"), Some("1 old"), Some(LdapAccountChange::Link)),

@@ -79,6 +79,8 @@ impl LdapSyncReport {
             LdapAccountChange::Link | LdapAccountChange::Relink => self.linked.add(jid.to_string()),
             LdapAccountChange::Enable => self.enabled.add(jid.to_string()),
             LdapAccountChange::Disable(cause) => self.disabled.add(format!("{jid}: {}", cause.reason())),
+            // The problems name it.
+            LdapAccountChange::Dispute => {}
         }
     }
 
