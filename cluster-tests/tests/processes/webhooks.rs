@@ -70,3 +70,25 @@ fn backlog_is_sent_after_a_takeover() -> Result {
     assert!(cluster.full_log("b").contains("webhooks"), "{}", cluster.full_log("b"));
     Ok(())
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn moving_a_queue_to_a_new_member_is_no_failure() -> Result {
+    let mut cluster = server::cluster_on(DatabaseEngine::Postgres, &MEMBERS)?;
+    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
+    let address = listener.local_addr().map_err(|e| e.to_string())?;
+    fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
+    let webhook = format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/'\nsecret_file = '../secret'\n");
+    cluster.launch("a", &webhook)?;
+    cluster.wait_until_stable(&["a"])?;
+    cluster.launch("b", &webhook)?;
+    cluster.wait_until("the first member has given up a queue", |cluster| {
+        let overview = cluster.run_json("a", &["overview"])?;
+        let jobs = overview.pointer("/members/0/jobs").and_then(Value::as_array).into_iter().flatten();
+        let queues: Vec<_> = jobs
+            .filter(|job| job["name"].as_str().is_some_and(|name| name.starts_with("webhook w")))
+            .collect();
+        assert!(queues.iter().all(|job| job["error"].is_null()), "{queues:?}");
+        Ok(queues.iter().any(|job| job["is_in_charge"] == false))
+    })
+}

@@ -61,7 +61,7 @@ pub struct QueuedEvent {
 #[serde(rename_all = "kebab-case")]
 pub enum WebhookQueueRequest {
     /// The reply is `CommandReply::Done` once the queue has something to send, or `CommandReply::NotFound` after some
-    /// seconds.
+    /// seconds or when the queue moves.
     Wait,
     /// The receiver has accepted all events up to the one with this id and serial number.
     Settle(u64, u64),

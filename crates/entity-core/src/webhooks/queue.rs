@@ -250,7 +250,8 @@ impl Entity for WebhookQueue {
     }
 
     fn retire(&mut self, _: Now, _: RetireReason, effects: &mut Effects) {
-        self.respond(CommandReply::Failed, effects);
+        // A move is no failure. The sender asks again, or finds that another member is in charge.
+        self.respond(CommandReply::NotFound, effects);
     }
 
     /// A queue with events stays loaded, so that it notices the removal of its webhook. A start or a takeover loads it,
