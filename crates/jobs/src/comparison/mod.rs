@@ -50,14 +50,15 @@ struct ComparisonState {
 /// The requests of one round.
 struct ComparisonRound {
     members: Vec<MemberStatus>,
-    /// True if these are all members that have a link.
+    /// True if these are all other members.
     is_complete: bool,
     /// See [`ComparisonRequest::has_changed`].
     has_changed: bool,
 }
 
 impl ComparisonState {
-    /// Forgets the members that have left, and chooses whom to ask.
+    /// Forgets the members that have left, and chooses whom to ask. A member without a link is asked too: the
+    /// removal of a CA renews all connections, and the link delivers the request afterwards.
     fn begin_round(
         &mut self,
         mut members: Vec<MemberStatus>,
@@ -65,7 +66,6 @@ impl ComparisonState {
         do_all_agree: bool,
     ) -> ComparisonRound {
         self.others.retain(|id, _| members.iter().any(|other| other.member == *id));
-        members.retain(|other| other.is_linked);
         let has_changed = std::mem::take(&mut self.has_changed);
         let is_complete = std::mem::take(&mut self.is_outdated) || has_changed || !do_all_agree;
         if !is_complete {
@@ -198,7 +198,32 @@ fn clock_offset(previous: i64, sent: u64, theirs: u64, received: u64) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use stentor_runtime::cluster::MemberLiveness;
+
     use super::*;
+
+    #[test]
+    fn change_is_announced_to_a_member_that_reconnects() {
+        let address = "127.0.0.1:1".parse().unwrap();
+        let member = MemberStatus {
+            member: 7,
+            name: "b".into(),
+            link: address,
+            gossip: address,
+            weight: 1,
+            is_draining: false,
+            slots: 1,
+            is_linked: false,
+            liveness: MemberLiveness::Alive,
+            waiting_frames: 0,
+            waiting_bytes: 0,
+            held_frames: 0,
+            malformed_frames: 0,
+        };
+        let mut state = ComparisonState { has_changed: true, ..ComparisonState::default() };
+        let round = state.begin_round(vec![member], 0, true);
+        assert!(round.has_changed && round.members.len() == 1);
+    }
 
     #[test]
     fn delays_neither_create_nor_hide_a_clock_offset() {
