@@ -176,6 +176,20 @@ fn console_applies_only_what_its_preview_has_shown() {
 }
 
 #[test]
+fn invitation_releases_the_username_of_a_deleted_account_to_the_file() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    server.ensure_account("gone@example.org");
+    console.run("user delete gone@example.org", "");
+    console.run("invitation create --name gone", "");
+    apply(server, "Username,Groups\ngone,Choir\n", &[]);
+    apply(server, "Username,Groups\ngone,Band\n", &[]);
+    sign_up(server, &link_of(server, "gone").unwrap(), "gone");
+    assert_eq!(groups_of(server, "gone"), ["Band"]);
+    console.stop(&[]);
+}
+
+#[test]
 fn file_with_a_bad_row_changes_nothing() {
     let console = ConsoleFixture::start();
     let server = &console.server;

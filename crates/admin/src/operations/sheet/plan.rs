@@ -126,7 +126,7 @@ impl<'a> SheetPlan<'a> {
         }
         let returning: Vec<_> = plan.returning.iter().map(|person| &person.jid).collect();
         plan.warnings.extend(reason_warnings(context, &returning).await?);
-        plan.check_changes(context, caller).await?;
+        plan.check_changes(context, caller, current).await?;
         let absent = current.people.iter().filter(|(username, _)| !reader.lines.contains_key(*username));
         let absent = absent.map(|(_, person)| person).filter(|person| !person.is_disabled()).collect();
         plan.choose_missing(context, absent).await?;
@@ -210,10 +210,15 @@ impl<'a> SheetPlan<'a> {
     }
 
     /// Turns the changes that the server would refuse into bad rows.
-    async fn check_changes(&mut self, context: &AdminContext, caller: &Caller) -> OperationResult<()> {
+    async fn check_changes(
+        &mut self,
+        context: &AdminContext,
+        caller: &Caller,
+        current: &CurrentPeople,
+    ) -> OperationResult<()> {
         let mut problems = Vec::new();
         for batch in self.changed.chunks(WALK_PAGE_SIZE) {
-            let checks = batch.iter().map(|person| self.find_problem(context, caller, person));
+            let checks = batch.iter().map(|person| self.find_problem(context, caller, current, person));
             problems.extend(try_join_all(checks).await?);
         }
         let mut lines_by_skeleton = HashMap::new();
@@ -246,13 +251,17 @@ impl<'a> SheetPlan<'a> {
         &self,
         context: &AdminContext,
         caller: &Caller,
+        current: &CurrentPeople,
         person: &ListedPerson<'_>,
     ) -> OperationResult<Option<String>> {
         let jid = &person.jid;
         if person.has_account() {
             return refusal(context.require_rights_over(caller, jid).await);
         }
-        if context.providers.is_reserved(jid).await? {
+        // An administrator can give out a reserved name with an invitation.
+        let has_invitation =
+            person.current.is_some() || current.single_invitations.contains_key(person.username());
+        if !has_invitation && context.providers.is_reserved(jid).await? {
             return Ok(Some(
                 "the username is reserved, usually because its account was deleted; choose another one, or create the \
                  account separately"
