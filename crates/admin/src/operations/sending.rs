@@ -6,6 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
+use stentor_entity_core::RouteTarget;
 use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_xml::{Element, ElementBuilder};
@@ -81,6 +82,12 @@ impl Operation for Send {
             }
             Some(_) => {
                 return Err(ControlError::refused("the recipient must be the address of a user or a room"));
+            }
+            None if matches!(context.hosts().resolve(&self.to), RouteTarget::Server) => {
+                return Err(ControlError::not_found(format!(
+                    "{} is this server itself; the recipient must be the address of a user or a room",
+                    self.to
+                )));
             }
             None => {
                 return Err(ControlError::not_found(format!(

@@ -134,6 +134,9 @@ fn sent_content_is_delivered_at_once_or_returns_an_error() {
         let (status, response) = api.call_with_token(&api.token, operation, &input);
         assert_eq!(status, expected, "{operation} {input}: {response}");
     }
+    let (status, response) =
+        api.call_with_token(&api.token, "message.send", &message("example.org", "a", None));
+    assert!(status == 404 && response.to_string().contains("a user or a room"), "{response}");
     drop(romeo);
     api.stop();
 }
