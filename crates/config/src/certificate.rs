@@ -52,6 +52,13 @@ pub(super) fn check(
     } else {
         Vec::new()
     };
+    if !is_named
+        && table.is_some()
+        && host.has_no_certificate_files()
+        && let Some(missing) = file_checker.diagnostics.first_mut()
+    {
+        missing.allowed.push_str(". To use a certificate in the store instead, set secret_file under [tls]");
+    }
     if let Some(leaf) = certificates.first() {
         file_checker.check_dates(&host.certificate, leaf, now);
         // A profile has no domain.
@@ -392,6 +399,15 @@ mod tests {
             .map(|diagnostic| (&*diagnostic.message, &*diagnostic.allowed))
             .collect();
         assert_eq!(reported, [("a.key cannot be used: RSA of 1024 bits", KEYS)]);
+    }
+
+    #[test]
+    fn host_without_files_is_told_about_stored_certificates() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("stentor.toml");
+        std::fs::write(&file, "[[host]]\ndomain = 'example.org'\n").expect("written");
+        let error = Config::load(&file, &[], SystemTime::now()).expect_err("there are no files");
+        assert!(error.to_string().contains("set secret_file under [tls]"), "{error}");
     }
 
     #[test]

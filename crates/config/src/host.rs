@@ -234,9 +234,18 @@ impl ConfigSection for HostConfig {
 }
 
 impl HostConfig {
-    /// The login mechanisms that it offers: its own, or those of all hosts.
+    /// The login mechanisms that it offers: its own, or those of all hosts. A login provider needs the password itself,
+    /// because only stored passwords have keys for SCRAM.
     pub fn effective_mechanisms<'a>(&'a self, auth: &'a AuthConfig) -> &'a [MechanismSetting] {
+        if self.login.has_provider() {
+            return &[MechanismSetting::Plain];
+        }
         if self.mechanisms.is_empty() { &auth.mechanisms } else { &self.mechanisms }
+    }
+
+    /// True if neither the file of its certificate nor that of its key exists.
+    pub(super) fn has_no_certificate_files(&self) -> bool {
+        [&self.certificate, &self.key].iter().all(|path| matches!(path.try_exists(), Ok(false)))
     }
 
     /// The domain of its rooms, if it has any.

@@ -34,8 +34,7 @@ impl TlsConfig {
     /// True if a host's certificate is read from its files. With a secret, the store can have it instead. Then the
     /// files need not exist.
     pub fn reads_files(&self, host: &HostConfig) -> bool {
-        let is_absent = |path: &PathBuf| matches!(path.try_exists(), Ok(false));
-        self.secret_file.is_none() || !is_absent(&host.certificate) || !is_absent(&host.key)
+        self.secret_file.is_none() || !host.has_no_certificate_files()
     }
 }
 

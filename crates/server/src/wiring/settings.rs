@@ -217,17 +217,10 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
     stream
 }
 
-/// A provider needs the password itself. SCRAM would need keys, which only stored passwords have.
 fn families(config: &Config, host: &HostConfig) -> Vec<MechanismFamily> {
-    match host.login.provider {
-        LoginProviderKind::Local => host
-            .effective_mechanisms(&config.auth)
-            .iter()
-            .filter_map(|mechanism| family(*mechanism, host))
-            .collect(),
-        LoginProviderKind::Jwt => vec![MechanismFamily::Plain, MechanismFamily::OAuthBearer],
-        LoginProviderKind::Ldap | LoginProviderKind::Http => vec![MechanismFamily::Plain],
-    }
+    let configured = host.effective_mechanisms(&config.auth).iter();
+    let bearer = (host.login.provider == LoginProviderKind::Jwt).then_some(MechanismFamily::OAuthBearer);
+    configured.filter_map(|mechanism| family(*mechanism, host)).chain(bearer).collect()
 }
 
 fn family(mechanism: MechanismSetting, host: &HostConfig) -> Option<MechanismFamily> {
