@@ -4,7 +4,7 @@
 use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
@@ -21,6 +21,7 @@ use stentor_xmpp::BareJid;
 
 use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -46,6 +47,15 @@ fn entity(context: &AdminContext, owner: &TransferOwner) -> OperationResult<Enti
             key.jid().domain()
         ))),
     }
+}
+
+/// The target of the first step for an account or a domain. It needs rights over the whole server, but the domain's audit
+/// log gets the entry.
+fn audited_target(address: &str) -> OperationTarget {
+    let domain = address.rsplit_once('@').map_or(address, |(_, domain)| domain);
+    OperationTarget::server()
+        .with_audited_domain(AuditedDomain::HostOf(domain.to_owned()))
+        .detail(address.to_owned())
 }
 
 fn group_jid(owner: &TransferOwner) -> Option<BareJid> {
@@ -166,7 +176,13 @@ impl Operation for Import {
     type Output = Value;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().continued(self.is_continued)
+        if self.is_continued {
+            return OperationTarget::server().continued(true);
+        }
+        match read::<(TransferOwner, IgnoredAny)>(&self.json) {
+            Ok((owner, _)) => audited_target(owner.domain()),
+            Err(_) => OperationTarget::server(),
+        }
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
@@ -439,7 +455,7 @@ impl Operation for Export {
     type Output = Value;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::server().continued(self.begins.is_none()).detail(self.begins.clone())
+        self.begins.as_deref().map_or_else(|| OperationTarget::server().continued(true), audited_target)
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {

@@ -2,11 +2,12 @@
 //! warnings. That reveals what the server omits, so a dry run, an import and a resumed import give the same report.
 
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
 use base64::Engine;
@@ -32,7 +33,8 @@ pub(super) struct ImportRun<'a> {
     cli_session: &'a CliSession,
     spool: &'a Mutex<ImportSpool>,
     is_dry_run: bool,
-    is_audited: AtomicBool,
+    /// The domains whose import is in the audit log.
+    audited_domains: Mutex<BTreeSet<String>>,
     summary: Mutex<TransferSummary>,
     /// Held while a file is sent, since the server takes one at a time.
     upload_lock: Mutex<()>,
@@ -82,7 +84,7 @@ impl<'a> ImportRun<'a> {
             cli_session,
             spool,
             is_dry_run,
-            is_audited: AtomicBool::new(is_dry_run),
+            audited_domains: Mutex::default(),
             summary: Mutex::new(summary),
             upload_lock: Mutex::default(),
             ticker: ProgressTicker::new(cli_session.output),
@@ -277,7 +279,7 @@ impl<'a> ImportRun<'a> {
             _ => return Ok((progress, false)),
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
-        let is_continued = self.is_audited.swap(true, Relaxed);
+        let is_continued = self.is_dry_run || !self.audited_domains.lock().insert(owner.domain().to_owned());
         match call_json(self.cli_session, &transfer::Import { json, written, is_continued })? {
             (ImportProgress::Stored(stored), _)
                 if !self.is_dry_run && (batch.is_last || stored <= batch.from) =>
