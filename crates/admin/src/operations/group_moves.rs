@@ -283,8 +283,7 @@ async fn plan_moves(
         let source = context.group(from).await?;
         let members =
             source.members().map(|(local, member)| PlannedPerson::Known(member.to_new_member(local)));
-        let invited = invitations.moving_from(from, &source.head).map(PlannedPerson::Invited);
-        for person in members.chain(invited) {
+        for person in members {
             let change = changes.entry(person.username().to_owned()).or_insert(MemberChange {
                 person,
                 before: BTreeSet::new(),
@@ -294,7 +293,9 @@ async fn plan_moves(
             change.after.extend(ids([*to]));
         }
     }
-    MemberPlan::new(context, domain, changes.into_values().collect()).await
+    let replacements: Vec<_> = moves.iter().map(|(from, to)| (*from, Some(*to))).collect();
+    let invited = invitations.planned_changes(context, &replacements).await?;
+    MemberPlan::new(context, domain, changes.into_values().chain(invited).collect()).await
 }
 
 /// Refuses a group whose members the caller cannot move. The input does not name them, so dispatch has not checked them.

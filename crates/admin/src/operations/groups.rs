@@ -456,7 +456,7 @@ impl Operation for Delete {
             .collect();
         if stored.head.is_restricted {
             let invitations = GroupInvitations::read(context, self.group.domain()).await?;
-            leaving.extend(invitations.departures_from(context, &self.group, &stored.head).await?);
+            leaving.extend(invitations.planned_changes(context, &[(&self.group, None)]).await?);
         }
         let plan = MemberPlan::new(context, self.group.domain(), leaving).await?;
         let warnings = Vec::from_iter(plan.restriction_warning(context).await?);

@@ -10,7 +10,7 @@ use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use super::invitation_list::{all_invitations, query_invitations};
-use super::member_plan::{MemberChange, PlannedPerson, ids};
+use super::member_plan::{MemberChange, PlannedPerson};
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};
 
@@ -114,29 +114,32 @@ impl GroupInvitations {
         Ok(Self { host, all, can_move: context.administration.level() >= FormatLevel::NEWEST })
     }
 
-    /// The username, or else the id, of each invitation that moves with this group.
-    pub(super) fn moving_from(&self, group: &BareJid, head: &GroupRecord) -> impl Iterator<Item = String> {
-        let moving =
-            self.all.iter().filter(move |invitation| self.can_move && is_invited_to(invitation, group, head));
-        moving.map(invited_name)
-    }
-
-    /// The change for each person who is invited to this group, if it is deleted.
-    pub(super) async fn departures_from(
-        mut self,
+    /// The change for each invited person, if each first group is replaced by the second, or else deleted.
+    pub(super) async fn planned_changes(
+        &self,
         context: &AdminContext,
-        group: &BareJid,
-        head: &GroupRecord,
+        replacements: &[(&BareJid, Option<&BareJid>)],
     ) -> OperationResult<Vec<MemberChange>> {
-        self.all.retain(|invitation| is_invited_to(invitation, group, head));
         let records = InvitedGroupRecords::read(context, &self.host, &self.all).await?;
-        let departure = |invitation| {
+        let possible = replacements.iter().filter(|(_, to)| self.can_move || to.is_none());
+        let new_ids: HashMap<&str, Option<&str>> =
+            possible.filter_map(|(from, to)| Some((from.local()?, to.and_then(BareJid::local)))).collect();
+        let mut changes = Vec::new();
+        for invitation in &self.all {
             let before: BTreeSet<String> =
                 records.existing(invitation).map(|(id, _)| id.to_owned()).collect();
-            let after = &before - &ids([group]);
-            MemberChange { person: PlannedPerson::Invited(invited_name(invitation)), before, after }
-        };
-        Ok(self.all.iter().map(departure).collect())
+            if before.iter().any(|id| new_ids.contains_key(id.as_str())) {
+                let after =
+                    before.iter().filter_map(|id| new_ids.get(id.as_str()).copied().unwrap_or(Some(id)));
+                let after = after.map(str::to_owned).collect();
+                changes.push(MemberChange {
+                    person: PlannedPerson::Invited(invited_name(invitation)),
+                    before,
+                    after,
+                });
+            }
+        }
+        Ok(changes)
     }
 
     /// The warning for moves whose invitations stay behind. `None` if there are none.

@@ -80,6 +80,18 @@ fn deleting_the_last_restricted_group_of_an_invitation_is_reported() {
 }
 
 #[test]
+fn moving_an_invitation_that_stays_restricted_is_not_reported() {
+    let console = school();
+    let server = &console.server;
+    apply(server, "Username,Groups\ncarl,6a; choir\n", &[]);
+    let moves =
+        |from| format!("group move-all --from {from}@example.org --to leavers@example.org --stop-on-warning");
+    assert_succeeds(server, &moves("6a"));
+    assert_fails(server, &moves("choir"), "carl@example.org");
+    console.stop(&[]);
+}
+
+#[test]
 fn group_of_everybody_beside_a_restriction_warns_in_either_order() {
     let console = ConsoleFixture::start();
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
