@@ -32,6 +32,8 @@ CORRECTED_RESULTS = [
      "0.2.0 refused a request that 0.1.0 had handled rightly"),
     (r"^49ead88 > warnings > user.restore, without the group > warnings: lacks",
      "a deleted account now stays in its groups, so its restoration has no group to return to"),
+    (r'^49ead88 > operations > audit > entries > (domain|detail): was null, is "example.org"$',
+     "the entries of an export and an import named no domain, so `audit --domain` left them out"),
 ]
 # Where 0.3.0 has broken the promise, and cannot be followed together with the earlier releases. Each pattern names
 # the repaired result, so the break cannot return.

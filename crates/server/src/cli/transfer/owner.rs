@@ -279,7 +279,7 @@ impl<'a> ImportRun<'a> {
             _ => return Ok((progress, false)),
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
-        let is_continued = self.is_dry_run || !self.audited_domains.lock().insert(owner.domain().to_owned());
+        let is_continued = self.is_dry_run || !self.begins_audit_entry(owner);
         match call_json(self.cli_session, &transfer::Import { json, written, is_continued })? {
             (ImportProgress::Stored(stored), _)
                 if !self.is_dry_run && (batch.is_last || stored <= batch.from) =>
@@ -288,6 +288,14 @@ impl<'a> ImportRun<'a> {
             }
             response => Ok(response),
         }
+    }
+
+    /// True for the first batch of the import, and for the first of each further domain of accounts. The entry of such a
+    /// domain stands for its rooms and nodes too.
+    fn begins_audit_entry(&self, owner: &TransferOwner) -> bool {
+        let is_at_service = matches!(owner, TransferOwner::Room(_) | TransferOwner::Node { .. });
+        let mut audited = self.audited_domains.lock();
+        (audited.is_empty() || !is_at_service) && audited.insert(owner.domain().to_owned())
     }
 
     /// Counts the imported records, and reports those that were omitted or changed.
