@@ -470,3 +470,15 @@ fn former_member_loses_a_retracted_mention() {
         &[Action::ExportAccount(Bob)],
     ]);
 }
+
+#[test]
+fn block_ends_the_exemption_of_directed_presence() {
+    let stranger = Address::Person(Tina);
+    check(&[&[
+        Action::SendPresence { by: Alice.desk(), to: Tina.desk() },
+        block(Alice, stranger, true),
+        block(Alice, stranger, false),
+        rule(Rule::NoStrangers, true),
+        Action::Chat { by: Sender::Client(Tina.desk()), to: Alice, content: Content::Text },
+    ]]);
+}

@@ -205,7 +205,7 @@ impl Model {
 
     pub(super) fn disconnect(&mut self, device: Device) {
         self.account_mut(device.person).connections.remove(&device);
-        self.end_directed_presence(device);
+        self.end_directed_presence(device, |_, _| true);
         for room in self.existing_rooms() {
             self.leave(device, room);
         }
@@ -306,6 +306,9 @@ impl Model {
         toggle(&mut account.blocked, address, is_on);
         // A block also holds back messages that have arrived before it.
         account.undelivered.clear();
+        for device in person.devices() {
+            self.end_directed_presence(device, |model, recipient| model.blocks(person, recipient));
+        }
         if let Address::Room(room) | Address::Occupant(room, _) = address {
             self.on_room_block_changed(person, room, is_on);
         }

@@ -22,11 +22,17 @@ impl Model {
         }
     }
 
-    /// The recipients learn that the device is unavailable. That ends their own presence to it (RFC 6121 4.6.1).
-    pub(super) fn end_directed_presence(&mut self, device: Device) {
-        let recipients =
-            self.account_mut(device.person).presence_recipients.remove(&device).unwrap_or_default();
-        for recipient in recipients.into_keys() {
+    /// The recipients that `is_ended` selects learn that the device is unavailable. That ends their own presence to it
+    /// (RFC 6121 4.6.1).
+    pub(super) fn end_directed_presence(&mut self, device: Device, is_ended: impl Fn(&Self, Person) -> bool) {
+        let recipients = self.account(device.person).presence_recipients.get(&device);
+        let ended: Vec<Person> = recipients
+            .into_iter()
+            .flat_map(|all| all.keys().copied())
+            .filter(|person| is_ended(self, *person))
+            .collect();
+        for recipient in ended {
+            self.account_mut(device.person).presence_recipients.entry(device).or_default().remove(&recipient);
             for sent in self.account_mut(recipient).presence_recipients.values_mut() {
                 if let Some(verdict) = sent.get_mut(&device.person) {
                     *verdict = *verdict & Verdict::Maybe;

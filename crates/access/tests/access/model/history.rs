@@ -32,7 +32,13 @@ impl Model {
         }
         let subscribed = participant.subscription.is_possible().then_some(participant.history.as_subscriber);
         let joined = self.has_occupant(room, person).then_some(participant.history.as_occupant);
-        subscribed.into_iter().chain(joined).fold(self.token, Token::min)
+        subscribed.into_iter().chain(joined).fold(self.last_token_in(room), Token::min)
+    }
+
+    /// The start of a visit that begins now. It is not the current token, because in a race a message with an earlier
+    /// token can follow the join.
+    pub(super) fn last_token_in(&self, room: Room) -> Token {
+        self.room(room).log.iter().map(|message| message.token).max().unwrap_or(Token(0))
     }
 
     /// Whether the room's history shows this token to a person who has access.

@@ -399,7 +399,7 @@ impl Model {
     pub(super) fn join(&mut self, device: Device, room: Room) {
         let person = device.person;
         if !self.has_occupant(room, person) {
-            self.participant_mut(room, person).history.as_occupant = self.token;
+            self.participant_mut(room, person).history.as_occupant = self.last_token_in(room);
         }
         self.room_mut(room).occupants.insert(device);
         self.accept_invitation(room, person);
