@@ -29,6 +29,17 @@ fn receive(socket: TcpStream, accounts: &Sender<String>) -> Option<()> {
     socket.get_mut().write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").ok()
 }
 
+/// Binds a receiver's socket. Also returns a function that gives the settings of a webhook to a path there.
+fn webhook_receiver(cluster: &TestCluster) -> Result<(TcpListener, impl Fn(&str) -> String + use<>)> {
+    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
+    let address = listener.local_addr().map_err(|e| e.to_string())?;
+    fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
+    let settings = move |path: &str| {
+        format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/{path}'\nsecret_file = '../secret'\n")
+    };
+    Ok((listener, settings))
+}
+
 fn backlog(cluster: &TestCluster) -> Result<Option<u64>> {
     Ok(cluster
         .run_json("a", &["webhook", "list"])?
@@ -41,12 +52,7 @@ fn backlog(cluster: &TestCluster) -> Result<Option<u64>> {
 fn backlog_is_sent_after_a_takeover() -> Result {
     let mut cluster = server::cluster_on(DatabaseEngine::Postgres, &MEMBERS)?;
     // Nobody accepts its connections yet.
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
-    let address = listener.local_addr().map_err(|e| e.to_string())?;
-    fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
-    let webhook = |path: &str| {
-        format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/{path}'\nsecret_file = '../secret'\n")
-    };
+    let (listener, webhook) = webhook_receiver(&cluster)?;
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, &webhook(name)))?;
     cluster.wait_until_stable(&MEMBERS)?;
     let accounts: BTreeSet<_> = (0..ACCOUNTS).map(|number| format!("u{number}@{}", server::DOMAIN)).collect();
@@ -75,13 +81,10 @@ fn backlog_is_sent_after_a_takeover() -> Result {
 #[ignore = "needs PostgreSQL"]
 fn moving_a_queue_to_a_new_member_is_no_failure() -> Result {
     let mut cluster = server::cluster_on(DatabaseEngine::Postgres, &MEMBERS)?;
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|e| e.to_string())?;
-    let address = listener.local_addr().map_err(|e| e.to_string())?;
-    fs::write(cluster.folder().join("secret"), "A".repeat(32)).map_err(|e| e.to_string())?;
-    let webhook = format!("[[webhook]]\nname = 'w'\nurl = 'http://{address}/'\nsecret_file = '../secret'\n");
-    cluster.launch("a", &webhook)?;
+    let (_listener, webhook) = webhook_receiver(&cluster)?;
+    cluster.launch("a", &webhook("a"))?;
     cluster.wait_until_stable(&["a"])?;
-    cluster.launch("b", &webhook)?;
+    cluster.launch("b", &webhook("b"))?;
     cluster.wait_until("the first member has given up a queue", |cluster| {
         let overview = cluster.run_json("a", &["overview"])?;
         let jobs = overview.pointer("/members/0/jobs").and_then(Value::as_array).into_iter().flatten();
