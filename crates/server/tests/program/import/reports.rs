@@ -1,4 +1,4 @@
-//! What an import tells the operator, and what the audit log has of imports and exports.
+//! The report of an import, and the audit entries of imports and exports.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
