@@ -37,20 +37,25 @@ impl ModeratedMessages {
 }
 
 impl Room {
-    /// Refuses the correction of a message that a moderator has retracted, which would show its text again.
+    /// Refuses the correction of a message that a moderator has retracted, which would show its text again. A room may
+    /// refuse a message for its content, and `forbidden` is what a sender without voice gets (XEP-0045 7.4).
     pub(super) fn check_correction(&self, user: &BareJid, correction: &Stanza) -> Result<(), StanzaError> {
         let Some(replaced) = replaced_id(correction) else { return Ok(()) };
         let target = (self.occupant_id_key.occupant_id(user).to_string(), replaced);
-        let Some((id, _)) = self.log.moderated.0.iter().rfind(|(_, message)| **message == target) else {
+        let is_id_reused = |id: LogId| {
+            self.history.since(id).any(|later| {
+                later.stanza.id() == Some(&target.1) && self.has_occupant_id_of(user, &later.stanza)
+            })
+        };
+        let moderated = self.log.moderated.0.iter().rfind(|(_, message)| **message == target);
+        let text = if moderated.is_some_and(|(id, _)| !is_id_reused(*id)) {
+            "A moderator has retracted this message."
+        } else if self.is_being_moderated(&target.0) {
+            "A moderator is retracting one of your messages."
+        } else {
             return Ok(());
         };
-        let is_id_reused = self.history.since(*id).any(|later| {
-            later.stanza.id() == Some(&target.1) && self.has_occupant_id_of(user, &later.stanza)
-        });
-        if is_id_reused {
-            return Ok(());
-        }
-        Err(StanzaError::new(StanzaCondition::Forbidden).with_text("A moderator has retracted this message."))
+        Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text))
     }
 }
 

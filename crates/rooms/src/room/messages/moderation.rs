@@ -3,6 +3,7 @@
 //! later no longer see the message. The retraction is itself a message in the log, so clients that were offline are
 //! notified too. The room also understands and sends the elements of XEP-0425 version 0.2.1.
 
+use super::authors::occupant_id;
 use super::corrections;
 use crate::room::requests::RoomRequest;
 use crate::room::{Room, RoomFact, RoomQuery};
@@ -54,6 +55,14 @@ pub(crate) struct PendingRetraction {
     by: RetractionActor,
     /// Somebody else has retracted the message in the meantime.
     is_late: bool,
+    /// The occupant id of the message's author, while the store searches the other versions for a moderator.
+    moderated_author: Option<String>,
+}
+
+impl PendingRetraction {
+    fn new(id: LogId, by: RetractionActor) -> Self {
+        Self { id, by, is_late: false, moderated_author: None }
+    }
 }
 
 impl Room {
@@ -61,6 +70,14 @@ impl Room {
     pub(crate) fn check_retractions(&self) -> Result<(), StanzaError> {
         let is_retraction = |room_query: &RoomQuery| matches!(room_query, RoomQuery::Retraction(_));
         self.queries.check_limit(is_retraction, "pending retractions in a room", PENDING_MAX)
+    }
+
+    /// True while the store searches the versions of a moderated message by this author. It would miss a new one.
+    pub(super) fn is_being_moderated(&self, author: &str) -> bool {
+        self.queries.iter().any(|room_query| match room_query {
+            RoomQuery::Retraction(retraction) => retraction.moderated_author.as_deref() == Some(author),
+            _ => false,
+        })
     }
 
     /// A moderator asks for the retraction of a message (3).
@@ -162,19 +179,21 @@ impl Room {
         } else if self.imported.is_none() || !aliases::is_valid(name) {
             return Err(StanzaCondition::ItemNotFound);
         }
-        self.query_for_retraction(vec![aliases::query(vec![name.into()])], LogId(0), actor, effects);
+        self.query_for_retraction(
+            vec![aliases::query(vec![name.into()])],
+            PendingRetraction::new(LogId(0), actor),
+            effects,
+        );
         Ok(())
     }
 
     fn query_for_retraction(
         &mut self,
         queries: Vec<StoreQuery>,
-        id: LogId,
-        actor: RetractionActor,
+        retraction: PendingRetraction,
         effects: &mut Effects,
     ) {
-        let retraction = Box::new(PendingRetraction { id, by: actor, is_late: false });
-        self.queries.query(RoomQuery::Retraction(retraction), queries, effects);
+        self.queries.query(RoomQuery::Retraction(Box::new(retraction)), queries, effects);
     }
 
     /// Queries the store for the message. The caller has checked the limit of pending retractions.
@@ -187,7 +206,7 @@ impl Room {
         if id.0 == 0 {
             return Err(StanzaCondition::ItemNotFound);
         }
-        self.query_for_retraction(vec![query(id)], id, actor, effects);
+        self.query_for_retraction(vec![query(id)], PendingRetraction::new(id, actor), effects);
         Ok(())
     }
 
@@ -199,11 +218,11 @@ impl Room {
         query_result: &[QueryResult],
         effects: &mut Effects,
     ) {
-        let PendingRetraction { id, by: actor, is_late } = retraction;
+        let PendingRetraction { id, by: actor, is_late, .. } = retraction;
         if let [QueryResult::Records(aliases)] = query_result
             && let Some(id) = aliases.first().and_then(aliases::parse_entry_id)
         {
-            self.query_for_retraction(vec![query(id)], id, actor, effects);
+            self.query_for_retraction(vec![query(id)], PendingRetraction::new(id, actor), effects);
             return;
         }
         let row = match query_result {
@@ -228,7 +247,10 @@ impl Room {
         let versions = match (&message, query_result) {
             (Some(message), [_]) => {
                 let queries = [query(id)].into_iter().chain(corrections::queries(id, message));
-                self.query_for_retraction(queries.collect(), id, actor, effects);
+                let is_moderation = matches!(actor, RetractionActor::Moderator(..));
+                let moderated_author = occupant_id(&message.stanza).filter(|_| is_moderation);
+                let retraction = PendingRetraction { moderated_author, ..PendingRetraction::new(id, actor) };
+                self.query_for_retraction(queries.collect(), retraction, effects);
                 return;
             }
             (Some(message), [_, around @ ..]) => corrections::versions(message, around),

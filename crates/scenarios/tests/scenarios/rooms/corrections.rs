@@ -87,6 +87,33 @@ fn correction_does_not_bring_back_a_moderated_message() {
 }
 
 #[test]
+fn correction_during_a_moderation_does_not_stay() {
+    // A retraction reads the message, and then its versions.
+    for finished_queries in 0..2 {
+        let mut scenario = Scenario::archiving();
+        scenario.come_online(&[A, B, C]);
+        scenario.sends(A, &join("ann"));
+        configures(&mut scenario, A, &[]);
+        entered(&mut scenario, &[(B, "bob"), (C, "carol")]);
+        let name = writes(&mut scenario, B, ("1", ""), "insult");
+        let start = |scenario: &mut Scenario| {
+            moderates(scenario, &name);
+            (0..finished_queries).for_each(|_| scenario.finishes_queries(false));
+        };
+        scenario.with_slow_queries(start, |scenario| {
+            for (client, text) in [(B, "insult"), (C, "stays")] {
+                let content =
+                    format!("<body>{text}</body><replace xmlns='urn:xmpp:message-correct:0' id='1'/>");
+                scenario
+                    .sends(client, &format!("<message to='{R}' type='groupchat' id='2'>{content}</message>"));
+            }
+        });
+        let log = scenario.log_of_room(R).concat();
+        assert!(!log.contains("insult") && log.contains("stays"), "{finished_queries}: {log}");
+    }
+}
+
+#[test]
 fn new_account_cannot_retract_messages_of_its_removed_namesake() {
     let mut scenario = Scenario::archiving();
     scenario.come_online(&[A, C]);
