@@ -261,7 +261,7 @@ impl AccountMucSubView<'_> {
         }
     }
 
-    /// Passes on the part of a room's message that is meant for the clients, if it has one.
+    /// Passes on the part of a room's message that is meant for the clients, if it has one, and reports a silent change.
     fn show_change(&mut self, room: &str, is_subscribed: bool, stanza: &Stanza) {
         if !stanza.has_child("no-permanent-store", ns::HINTS) {
             self.emit(AccountFact::SilentSubscriptionChange { room, is_subscribed });
