@@ -342,7 +342,7 @@ impl User {
         self.apply_seals(now, effects);
         self.respond_to_room_pings(effects);
         self.bounce_rejected(now, effects);
-        self.end_overrun(now, effects);
+        self.end_streams_with_gap(now, effects);
         self.check_sleeping_clients(now, effects);
         self.emit(now, AccountFact::EventEnd { is_reattaching: self.reattach.is_some() }, effects);
         self.watch_absence(now, effects);

@@ -9,7 +9,7 @@
 //! An entry that one client has stays in the log while others still have to read or acknowledge it. If the user is
 //! lost before their sessions have it, they get it from the next user.
 
-use super::inbox::{DELIVERED_MAX, is_device_only};
+use super::inbox::is_device_only;
 use crate::user::feature::StanzaDirection;
 use crate::user::sessions::{DeliveryMode, Resource, StanzaSource};
 use crate::user::timer::UserTimer;
@@ -244,7 +244,7 @@ impl User {
         for index in 0..self.resources.len() {
             let is_missed = excess.iter().any(|id| self.is_due(*id, index));
             if let Some(resource) = self.resources.get_mut(index) {
-                resource.is_overrun |=
+                resource.has_gap |=
                     is_missed && matches!(resource.delivery_mode, DeliveryMode::CatchingUp(_));
             }
         }
@@ -253,15 +253,13 @@ impl User {
 
     /// Called after each event. Ends the streams that have a gap. A client cannot detect a gap on a stream that
     /// continues, but reads the archive after a new login.
-    pub(crate) fn end_overrun(&mut self, now: Now, effects: &mut Effects) {
-        while let Some(index) = self.resources.iter().position(|resource| resource.is_overrun) {
+    pub(crate) fn end_streams_with_gap(&mut self, now: Now, effects: &mut Effects) {
+        while let Some(index) = self.resources.iter().position(|resource| resource.has_gap) {
             // Without its session the resource counts as lost, so its client is reminded of its rooms.
             if let Some(session) = self.resources.get_mut(index).and_then(|resource| resource.session.take())
             {
-                let text = format!(
-                    "this client is more than {DELIVERED_MAX} messages behind your other clients; reconnect and \
-                     catch up from the archive"
-                );
+                let text = "this client has missed messages that your other clients have received; reconnect and \
+                            catch up from the archive";
                 let error = StreamError::new(StreamCondition::ResourceConstraint).with_text(text);
                 effects.send_to_session(session, ToSession::End(error));
             }

@@ -23,7 +23,7 @@ use stentor_xmpp::{Stanza, StanzaKind};
 /// The maximum number of entries that one client has, and that stay in the log for the account's other clients. When
 /// there are more, the oldest are removed, and the streams of clients that would miss them end. Entries that are in
 /// flight to a client still arrive, unless the user is lost.
-pub(super) const DELIVERED_MAX: usize = 1_000;
+const DELIVERED_MAX: usize = 1_000;
 /// The key of the record of the entries that a client has, in the collection `state`.
 pub(crate) const DELIVERED_RECORD: &str = "taken";
 
@@ -35,6 +35,8 @@ pub(crate) struct Inbox {
     delivered: usize,
     /// The number of delivered entries that the record lacks.
     unrecorded: usize,
+    /// The newest entry that was settled since the user was loaded.
+    newest_settled: LogId,
     /// The number of notices of dropped messages that no client has.
     notices: u32,
     /// True if the record exists.
@@ -274,6 +276,11 @@ impl Inbox {
         self.settled(swept)
     }
 
+    /// True if an entry after this position was settled since the user was loaded, and so is offered to nobody.
+    pub(crate) fn has_settled_after(&self, position: LogId) -> bool {
+        self.newest_settled > position
+    }
+
     /// The oldest entries that a client has, as far as there are too many.
     pub(super) fn excess(&self) -> Vec<LogId> {
         self.delivered().take(self.delivered.saturating_sub(DELIVERED_MAX)).collect()
@@ -287,6 +294,7 @@ impl Inbox {
 
     fn settled(&mut self, swept: Vec<(LogId, InboxEntry)>) -> Vec<SettledEntry> {
         self.delivered -= swept.len();
+        self.newest_settled = swept.iter().map(|(id, _)| *id).fold(self.newest_settled, LogId::max);
         if self.delivered == 0 {
             self.unrecorded = 0;
         }

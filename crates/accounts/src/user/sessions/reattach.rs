@@ -176,7 +176,8 @@ impl User {
         effects.send_to_session(session, ToSession::Reattach);
     }
 
-    /// Attaches a session that was not expected, or came too late.
+    /// Attaches a session that was not expected, or came too late. Its stream ends if other clients have taken messages
+    /// in its absence.
     pub(crate) fn attach(
         &mut self,
         now: Now,
@@ -184,10 +185,16 @@ impl User {
         handover: SessionHandover,
         effects: &mut Effects,
     ) {
+        let was_absent = self.resources.iter().all(|resource| resource.jid != handover.jid);
+        let has_missed = was_absent && self.inbox.has_settled_after(handover.snapshot.log_position);
         let Some((attachment, replay)) = self.restore(now, session, handover, effects) else { return };
         self.replay(now, attachment, replay, effects);
         let Some(index) = self.index_of(attachment) else { return };
-        let Some(resource) = self.resources.get(index) else { return };
+        let Some(resource) = self.resources.get_mut(index) else { return };
+        if has_missed && resource.accepts_messages() {
+            resource.has_gap = true;
+            return;
+        }
         if let Some(stanza) = resource.presence.as_ref().map(|presence| presence.stanza.clone()) {
             // Contacts may have been notified that it is offline.
             self.broadcast(&stanza, effects);

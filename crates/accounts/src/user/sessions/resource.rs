@@ -65,8 +65,8 @@ pub(crate) struct Resource {
     /// room before it has acknowledged these.
     pub accepts_errors: bool,
     pub delivery_mode: DeliveryMode,
-    /// True if messages that it still had to read were removed, since other clients are far ahead.
-    pub is_overrun: bool,
+    /// True if messages that it still had to read were removed, since other clients are far ahead or it attached late.
+    pub has_gap: bool,
     /// True if its connection has ended, and it only waits for the decisions about its last stanzas.
     pub is_leaving: bool,
     /// The last log entry that it has handled. It gets all later entries, even if another client has them. It gets
@@ -217,7 +217,7 @@ impl Resource {
             directed: None,
             accepts_errors: false,
             delivery_mode: DeliveryMode::Live,
-            is_overrun: false,
+            has_gap: false,
             is_leaving: false,
             log_position: LogId(0),
             offered: LazyBox::default(),

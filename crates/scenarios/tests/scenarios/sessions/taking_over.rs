@@ -270,6 +270,42 @@ fn unknown_session_attaches_when_it_sends() {
 }
 
 #[test]
+fn late_session_ends_if_another_client_has_taken_its_message() {
+    let mut scenario = friends();
+    scenario.come_online(&[A2]);
+    scenario.enables_sm(A, true);
+    scenario.moves(ALICE);
+    scenario.attaches(A2);
+    scenario.gathered(ALICE);
+    scenario.sends(B, &chat(ALICE, "missed"));
+    scenario.loses(A, &chat(BOB, "unconfirmed"));
+    scenario.clear();
+    scenario.attaches(A);
+    scenario.assert_received(A, &["end: resource-constraint"]);
+    assert!(scenario.take(B).concat().contains("<body>unconfirmed<"));
+    scenario.resumes(A, 0);
+    scenario.assert_received(A, &["not resumed…"]);
+}
+
+#[test]
+fn late_session_continues_if_it_has_missed_nothing() {
+    let mut scenario = friends();
+    scenario.come_online(&[A2]);
+    scenario.enables_sm(A, true);
+    scenario.sends(B, &chat(ALICE, "1"));
+    scenario.moves(ALICE);
+    scenario.attaches(A2);
+    scenario.gathered(ALICE);
+    scenario.attaches(A);
+    // The resource exists when its session attaches once more, so this is no gap.
+    scenario.sends(B, &chat(A2, "2"));
+    scenario.attaches(A);
+    scenario.clear();
+    scenario.sends(B, &chat(ALICE, "3"));
+    scenario.assert_received(A, &["…<body>3<…"]);
+}
+
+#[test]
 fn abandoned_session_ends_when_it_sends() {
     let mut scenario = friends();
     scenario.enables_sm(A, true);
