@@ -318,11 +318,10 @@ impl Attachment {
         Some(FromSession::Attach(Box::new(handover)))
     }
 
-    /// The user has attached the session again, under this number. It has handled all inbound stanzas up to
-    /// `inbound`.
-    pub fn on_attached(&mut self, number: u64, inbound: u64) {
+    /// The user has attached the session again, under this number. The copies of inbound stanzas stay until it confirms
+    /// them, since it can be lost before it has replayed them.
+    pub fn on_attached(&mut self, number: u64) {
         self.number = number;
-        self.confirmed(inbound);
     }
 }
 

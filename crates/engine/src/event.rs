@@ -254,7 +254,8 @@ pub enum ToSession {
     Attached {
         /// The number of the attachment. Outbound stanzas are counted from 1 again.
         attachment: u64,
-        /// Inbound stanzas up to this number are handled, or are being handled from the session's copies.
+        /// The store counts the inbound stanzas up to this number as handled. This is no confirmation, although sessions of
+        /// 0.3.0 take it for one.
         inbound: u64,
     },
     /// The state of the resource has changed. The session keeps it for [`FromSession::Attach`].

@@ -68,8 +68,8 @@ impl TestClient {
                 let attachment = self.attached().number();
                 return attach.or(Some(FromSession::Detached { attachment, end: StreamEnd::Lost }));
             }
-            ToSession::Attached { attachment, inbound } => {
-                self.attached().on_attached(attachment, inbound);
+            ToSession::Attached { attachment, .. } => {
+                self.attached().on_attached(attachment);
                 return self.attached().pending_enable_request();
             }
             ToSession::Snapshot { attachment, snapshot } => {

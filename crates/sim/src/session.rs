@@ -276,7 +276,7 @@ impl SimSession {
                     attached.set_snapshot(snapshot);
                 }
             }
-            ToSession::Attached { attachment, inbound } => self.attached(attachment, inbound, sim),
+            ToSession::Attached { attachment, .. } => self.attached(attachment, sim),
             ToSession::Reattach => self.attach(sim),
             ToSession::End(_) => {
                 sim.coverage.replaced += 1;

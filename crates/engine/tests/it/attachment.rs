@@ -113,7 +113,9 @@ fn session_hands_over_its_copies_and_counts() {
         (handover.delivered.as_slice(), handover.snapshot.log_position, handover.snapshot.since),
         ([LogId(4)].as_slice(), LogId(9), 5)
     );
-    attachment.on_attached(12, 4);
+    attachment.on_attached(12);
+    assert_eq!(attach(&attachment).expect("it is managed").unconfirmed.len(), 2);
+    attachment.confirmed(4);
     assert_eq!((attachment.number(), attachment.handled()), (12, StanzaCounter(2)));
     // Once the session knows that an entry has left the log, it does not name the entry again.
     attachment.on_sent(&Bytes::from_static(b"five"), Some(LogId(10)), LogId(5), 0);
@@ -133,7 +135,7 @@ fn pending_enable_request_is_retried() {
         ..ResourceSnapshot::default()
     }));
     assert_eq!(attach(&attachment).expect("nothing is under way").snapshot.management, None);
-    attachment.on_attached(3, 1);
+    attachment.on_attached(3);
     assert!(matches!(
         attachment.pending_enable_request(),
         Some(FromSession::EnableManagement {

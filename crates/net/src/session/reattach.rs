@@ -42,9 +42,9 @@ impl Session {
     }
 
     /// Called when the next user entity has accepted the attachment.
-    pub(super) fn on_attached(&mut self, number: u64, inbound: u64) {
+    pub(super) fn on_attached(&mut self, number: u64) {
         let Some(attachment) = &mut self.attachment else { return };
-        attachment.on_attached(number, inbound);
+        attachment.on_attached(number);
         let enable = attachment.pending_enable_request();
         self.attaching_since = None;
         self.outbound = 0;

@@ -53,7 +53,7 @@ impl Session {
                 self.detach(SessionEndReason::ByServer);
                 self.fail(error);
             }
-            ToSession::Attached { attachment, inbound } => self.on_attached(attachment, inbound),
+            ToSession::Attached { attachment, .. } => self.on_attached(attachment),
             ToSession::Reattach => self.attach(),
             message => self.on_negotiation_result(message),
         }

@@ -25,12 +25,12 @@ impl SimSession {
         }
     }
 
-    pub(super) fn attached(&mut self, attachment: u64, inbound: u64, sim: &mut SimContext) {
+    pub(super) fn attached(&mut self, attachment: u64, sim: &mut SimContext) {
         let Some(attached) = &mut self.attachment else { return };
         sim.coverage.attached += 1;
         self.is_attaching = false;
         self.before = self.outbound;
-        attached.on_attached(attachment, inbound);
+        attached.on_attached(attachment);
         sim.presence.on_attached(self.client, self.key, attached.stream().is_some());
         if let Some(event) = attached.pending_enable_request() {
             self.send_to_user(event, sim);

@@ -122,8 +122,8 @@ impl SessionStubActor {
                 own.set_snapshot(snapshot);
                 return;
             }
-            (ToSession::Attached { attachment, inbound }, Some(own)) => {
-                own.on_attached(attachment, inbound);
+            (ToSession::Attached { attachment, .. }, Some(own)) => {
+                own.on_attached(attachment);
                 "attached".to_owned()
             }
             (ToSession::Reattach, own) => {

@@ -250,6 +250,26 @@ fn contacts_do_not_notice_a_replaced_session() {
     scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
 }
 
+/// The stored count includes the presence, but the second owner is lost before it has replayed it.
+#[test]
+fn unconfirmed_presence_survives_two_takeovers() {
+    let mut scenario = friends();
+    scenario.connects(A);
+    scenario.enables_sm(A, true);
+    scenario.failing_link = Some((scenario.would_attach(A).0, 0));
+    scenario.sends(A, "<presence/>");
+    scenario.sends(A, &chat(BOB, "1"));
+    scenario.failing_link = None;
+    for _ in 0..2 {
+        scenario.moves(ALICE);
+        scenario.attaches(A);
+    }
+    scenario.gathered(ALICE);
+    scenario.clear();
+    scenario.sends(B, &chat(ALICE, "2"));
+    scenario.assert_received(A, &["…<body>2<…"]);
+}
+
 #[test]
 fn unknown_session_attaches_when_it_sends() {
     let mut scenario = friends();
