@@ -7,6 +7,7 @@
 //! ([`catch_up`](super::catch_up)).
 
 use crate::user::contacts::bare_presence;
+use crate::user::load::epoch_of;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
@@ -364,13 +365,24 @@ impl User {
         let Some((resource, from)) = self.resources.get_mut(index).zip(stanza.from()) else { return };
         let room = from.bare();
         let is_leaving = resource.occupant_jid(room).is_none();
-        let is_joining = resource.pending_join(room).is_some();
+        let pending_join = resource.pending_join(room);
+        let is_joining = pending_join.is_some();
         let Some(session_id) = resource.occupant_session(room) else { return };
         let current = session_id.id;
         let has_begun = session_id.last.is_some();
         let is_gone = stanza.presence_type() == PresenceType::Unavailable;
+        let is_created = || status::codes(stanza).contains(&status::CREATED);
         let mut is_moved = false;
         match signal {
+            // The request of a previous owner was replayed. The client gets only the later response, and so the history
+            // once. A new room has no history, and only its first response says that it is new.
+            OccupantSignal::Welcome { session_id: id, .. }
+                if epoch_of(id) < epoch_of(current)
+                    && pending_join.is_some_and(|request| request.id() == stanza.id())
+                    && !is_created() =>
+            {
+                return;
+            }
             OccupantSignal::Welcome {
                 session_id: id,
                 position,
@@ -385,7 +397,7 @@ impl User {
                 }
                 resource.set_awaits_history(room, has_history);
                 if id == current && !is_leaving {
-                    if status::codes(stanza).contains(&status::CREATED) {
+                    if is_created() {
                         resource.in_flight.on_room_created(from.to_bare());
                     }
                     resource.set_pending_join(room, None);

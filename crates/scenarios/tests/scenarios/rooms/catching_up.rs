@@ -228,6 +228,40 @@ fn repeated_join_skips_no_message() {
     }
 }
 
+fn bob_leaves(scenario: &mut Scenario) {
+    scenario.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
+    scenario.clear();
+}
+
+/// The room's response to a join of Bob whose occupant session his account does not know.
+fn responds_to_earlier_join(scenario: &mut Scenario) -> Vec<Stanza> {
+    let content = "<x xmlns='http://jabber.org/protocol/muc'/><stay xmlns='urn:stentor:rooms:1' stay='7'/>";
+    scenario.send_to_room(R, &format!("<presence from='{B}' to='{R}/bob'>{content}</presence>"))
+}
+
+fn reach_bob(scenario: &mut Scenario, stanzas: Vec<Stanza>) {
+    for stanza in stanzas.into_iter().filter(|stanza| stanza.to().is_some_and(|to| to.as_str() == B)) {
+        scenario.dispatch(key(B), EntityEvent::Relay(stanza));
+    }
+}
+
+/// The previous owner of the account has sent the request, but not confirmed it to the session.
+#[test]
+fn replayed_join_gets_the_history_once() {
+    let mut scenario = new_scenario();
+    bob_leaves(&mut scenario);
+    scenario.enables_sm(B, true);
+    scenario.loses(B, &join("bob"));
+    let response = responds_to_earlier_join(&mut scenario);
+    scenario.moves("bob@b.example");
+    scenario.attaches(B);
+    reach_bob(&mut scenario, response);
+    scenario.gathered("bob@b.example");
+    scenario.advance_time(10);
+    scenario.sends(A, &super::says("2"));
+    assert_eq!(texts(&mut scenario, B), ["1", "2"]);
+}
+
 #[test]
 fn history_is_not_resent_after_a_takeover() {
     let mut scenario = new_scenario();
