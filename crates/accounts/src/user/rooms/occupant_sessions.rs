@@ -274,6 +274,9 @@ impl User {
             StanzaKind::Presence => OccupantSignal::parse(stanza),
         };
         let Some(signal) = signal else {
+            if self.is_occupant_for_earlier_client(stanza, from) {
+                return FilterStep::CONSUMED;
+            }
             return self.handle_room_presence(now, stanza, from.bare(), effects);
         };
         match self.addressed_resource(stanza).filter(|index| self.has_occupant_session(*index, from)) {
@@ -286,6 +289,21 @@ impl User {
             None => {}
         }
         FilterStep::CONSUMED
+    }
+
+    /// True if this presence shows an occupant to a client that has not asked to join, so it was meant for an earlier one
+    /// with its address. If the client's own request is under way, it would take the occupant for part of the response.
+    fn is_occupant_for_earlier_client(&self, presence: &Stanza, from: &Jid) -> bool {
+        let room = from.bare();
+        let is_outside = |resource: &Resource| {
+            resource.occupant_session(room).is_none() && resource.occupant_jid(room).is_none()
+        };
+        presence.presence_type() == PresenceType::Available
+            && !from.is_bare()
+            && self
+                .addressed_resource(presence)
+                .and_then(|index| self.resources.get(index))
+                .is_some_and(is_outside)
     }
 
     /// Handles a room's probe, and an error that names no occupant session.

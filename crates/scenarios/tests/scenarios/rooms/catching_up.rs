@@ -262,6 +262,17 @@ fn replayed_join_gets_the_history_once() {
     assert_eq!(texts(&mut scenario, B), ["1", "2"]);
 }
 
+/// A client that has just sent its own join would take these occupants for the room's response.
+#[test]
+fn occupants_for_an_earlier_stream_do_not_reach_a_new_one() {
+    let mut scenario = new_scenario();
+    bob_leaves(&mut scenario);
+    let late = responds_to_earlier_join(&mut scenario);
+    reach_bob(&mut scenario, late);
+    let got = scenario.take(B);
+    assert!(got.iter().all(|got| !got.contains("/ann'")), "{got:#?}");
+}
+
 #[test]
 fn history_is_not_resent_after_a_takeover() {
     let mut scenario = new_scenario();
