@@ -6,7 +6,7 @@
 
 use crate::context::{ProcessId, SimContext};
 use std::collections::BTreeSet;
-use stentor_engine::{EntityKey, FormatLevel, FormatLevelRange, RegistryRequest, RoutingTableChange};
+use stentor_engine::{EntityKey, Epoch, FormatLevel, FormatLevelRange, RegistryRequest, RoutingTableChange};
 use stentor_store::{ClusterRegister, check_members};
 
 /// The level at the beginning.
@@ -65,11 +65,13 @@ impl SimContext {
     }
 
     /// Checks a write or an event of an entity of the current process, whose settings have the level `active`.
-    pub(crate) fn check_level(&mut self, owner: &EntityKey, active: FormatLevel) {
+    pub(crate) fn check_level(&mut self, owner: &EntityKey, epoch: Epoch, active: FormatLevel) {
+        // A member that was removed during a pause still writes, but the store refuses its epoch.
+        let is_fenced = || epoch < self.disk.applied().table().owner(owner.slot()).epoch;
         if active > self.level() {
             self.history
                 .violate(format!("{} acted at level {active} before the level allowed it", owner.jid()));
-        } else if self.level() != OLD && self.is_old(self.current_process) {
+        } else if self.level() != OLD && self.is_old(self.current_process) && !is_fenced() {
             self.history
                 .violate(format!("{:?} serves, and does not read the store's level", self.current_process));
         }

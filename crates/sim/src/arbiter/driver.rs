@@ -165,7 +165,7 @@ impl ArbiterDriver for SimDriver<'_> {
 
     fn write(&mut self, mut set: WriteSet, offer: Option<Arc<CommitOffer>>) {
         self.arbiter.hosts.injected_bugs.corrupt_writes(&mut set);
-        self.sim.check_level(&set.owner, self.arbiter.hosts.level);
+        self.sim.check_level(&set.owner, set.epoch, self.arbiter.hosts.level);
         // All arbiters write into one queue.
         self.sim.send(SimEndpoint::Process, SimEndpoint::Store, MemberEvent::Set(set));
         if let Some(offer) = offer {
@@ -260,7 +260,7 @@ impl ArbiterDriver for SimDriver<'_> {
         if let OutgoingEffect::Event(key, event) = effect {
             sim.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
             sim.history.on_effect_sent(key, event, &mut sim.coverage);
-            sim.check_level(owner, self.arbiter.hosts.level);
+            sim.check_level(owner, epoch, self.arbiter.hosts.level);
             if let EntityEvent::Relay(stanza) = event {
                 sim.record_notification(stanza);
                 sim.record_last_item(stanza);
