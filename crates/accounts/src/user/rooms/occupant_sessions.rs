@@ -291,8 +291,8 @@ impl User {
         FilterStep::CONSUMED
     }
 
-    /// True if this presence shows an occupant to a client that has not asked to join, so it was meant for an earlier one
-    /// with its address. If the client's own request is under way, it would take the occupant for part of the response.
+    /// True if this is an occupant's presence for a resource that has not joined the room. It was sent to an earlier session
+    /// with the same full JID. A client whose join is still in flight would add the occupant to its list.
     fn is_occupant_for_earlier_client(&self, presence: &Stanza, from: &Jid) -> bool {
         let room = from.bare();
         let is_outside = |resource: &Resource| {
