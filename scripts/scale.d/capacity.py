@@ -6,6 +6,7 @@ at which a message was due.
 
 import contextlib
 import dataclasses
+import math
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -29,10 +30,14 @@ class CapacitySizes:
     proof_seconds: float
     first_step: int
     last_step: int
+    p99_milliseconds_max: float
 
 
-FULL = CapacitySizes(clients=500, probe_seconds=3, proof_seconds=60, first_step=3 * STEPS, last_step=15 * STEPS)
-SMALL = CapacitySizes(clients=20, probe_seconds=0.5, proof_seconds=1, first_step=0, last_step=2)
+FULL = CapacitySizes(clients=500, probe_seconds=3, proof_seconds=60, first_step=3 * STEPS, last_step=15 * STEPS,
+                     p99_milliseconds_max=P99_MILLISECONDS_MAX)
+# Tests use this size, on machines that may be busy. So only a fault, such as a lost message, fails a run.
+SMALL = CapacitySizes(clients=20, probe_seconds=0.5, proof_seconds=1, first_step=0, last_step=2,
+                      p99_milliseconds_max=math.inf)
 
 
 def rate_at(step: int) -> int:
@@ -68,7 +73,7 @@ class Search:
             "cpu": report["server"]["cpu_microseconds_per_operation"], "faults": sum(wrong.values()),
         })
         say(f"{rate:,} a second for {seconds} s: p99 {latency['p99']:,.1f} ms {wrong or ''}")
-        return not wrong and latency["p99"] < P99_MILLISECONDS_MAX
+        return not wrong and latency["p99"] < self.sizes.p99_milliseconds_max
 
     def highest_short_step(self) -> int:
         """Doubles the rate until it fails, and then bisects."""
@@ -81,7 +86,8 @@ class Search:
         """One pause of the machine can fail a short run. So a run whose median is still good is tried again."""
         if self.holds(step, self.sizes.probe_seconds):
             return True
-        return self.points[-1]["p50"] < P99_MILLISECONDS_MAX / 5 and self.holds(step, self.sizes.probe_seconds)
+        is_median_good = self.points[-1]["p50"] < self.sizes.p99_milliseconds_max / 5
+        return is_median_good and self.holds(step, self.sizes.probe_seconds)
 
     def holds_steadily(self, step: int) -> bool:
         return self.holds(step, self.sizes.proof_seconds)
@@ -96,7 +102,7 @@ class Search:
             if self.holds_steadily(step):
                 return rate_at(bisect(step, bad, self.holds_steadily))
             bad, stride = step, 2 * stride
-        raise Failed(f"p99 is above {P99_MILLISECONDS_MAX} ms even at {LOWEST_RATE} messages a second")
+        raise Failed(f"there are faults, or p99 is too high, even at {LOWEST_RATE} messages a second")
 
 
 def measure(server: Any, sizes: CapacitySizes) -> dict[str, Any]:
