@@ -106,7 +106,7 @@ compile_server() {
     if [ -e "${CARGO_TARGET_DIR:-$PWD/target}/quick/stentor" ]; then
         say "compiling what has changed since the last start"
     else
-        say "downloading and compiling about 350 crates: 4 to 8 minutes on two cores, and only this once"
+        say "downloading and compiling about 400 crates: 5 to 10 minutes or more on two cores, and only this once"
         say "this build optimises messages and logins; cargo install and ./scripts/package optimise the rest too"
     fi
     [ -z "$WITHOUT_SCRIPTS" ] || say "the engine for scripts is left out; a start with a [[script]] in the settings adds it"
