@@ -341,11 +341,14 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.receive(self.now, message, false, self.out.effects);
     }
 
+    /// The oldest stored message that no client has.
+    pub(crate) fn first_undelivered(&self) -> Option<LogId> {
+        self.user.inbox.undelivered().next()
+    }
+
     /// Stops offering the archived messages of a chat up to this entry to clients, since the person has read them.
     pub(crate) fn settle_read(&mut self, with: Jid, up_to: LogId) {
-        let Some(first) = self.user.inbox.undelivered().next().filter(|first| *first <= up_to) else {
-            return;
-        };
+        let Some(first) = self.first_undelivered().filter(|first| *first <= up_to) else { return };
         let query = StoreQuery::LogBetween {
             contact: Some(contact(&with)),
             after: LogId(first.0.saturating_sub(1)),

@@ -59,6 +59,10 @@ pub(super) struct UnreadCounter {
     is_split: bool,
     /// A room's invitations up to this entry were taken up, and are no messages of the chat.
     taken_up: LogId,
+    /// The newest entry that a marker names.
+    newest_marked: Option<LogId>,
+    /// Until it has found a marked entry, the count goes on down to this one, also past a reply.
+    marker_search_end: Option<LogId>,
     is_read: bool,
     entries: usize,
 }
@@ -69,6 +73,7 @@ impl UnreadCounter {
         chat: ChatRecord,
         markers: BTreeSet<String>,
         taken_up: LogId,
+        marker_search_end: Option<LogId>,
     ) -> Self {
         let cipher = view.archive_ids(&chat.with);
         let marked = markers.iter().filter_map(|id| cipher.decode(id)).collect();
@@ -84,6 +89,8 @@ impl UnreadCounter {
             other_chats: BTreeSet::new(),
             is_split: false,
             taken_up,
+            newest_marked: None,
+            marker_search_end,
             is_read: false,
             entries: 0,
         }
@@ -108,7 +115,10 @@ impl UnreadCounter {
             },
             _ => {}
         }
-        self.chat.last != 0 && self.is_read || self.chat.behind >= UNREAD_MAX || self.entries >= ENTRIES_MAX
+        let seeks_marker =
+            self.newest_marked.is_none() && self.marker_search_end.is_some_and(|end| end < row.id);
+        let is_complete = self.chat.last != 0 && self.is_read && !seeks_marker;
+        is_complete || self.chat.behind >= UNREAD_MAX || self.entries >= ENTRIES_MAX
     }
 
     fn count_entry(&mut self, view: &ConversationView<'_>, id: LogId, entry: &LogEntry) {
@@ -126,6 +136,9 @@ impl UnreadCounter {
         let is_marked = self.marked.contains(&id)
             || entry.alias.as_deref().is_some_and(|alias| self.markers.contains(alias))
             || !is_own && names.iter().any(|name| self.markers.contains(name));
+        if is_marked {
+            self.newest_marked.get_or_insert(id);
+        }
         let is_response = is_own && (is_decline(message) || is_call_response(message));
         if is_marked || entry.is_read || is_response || id.0 <= self.chat.read {
             self.mark_read_up_to(id);
@@ -187,6 +200,11 @@ impl UnreadCounter {
             self.chat.read = id.0;
             self.chat.is_flagged = false;
         }
+    }
+
+    /// The newest entry that a marker names, among those that the count has met.
+    pub(super) fn newest_marked(&self) -> Option<LogId> {
+        self.newest_marked
     }
 
     /// The chats that were part of this one, and now need records of their own.

@@ -79,6 +79,7 @@ fn check_position(view: &mut ConversationView<'_>, chat: ChatRecord, position: L
 fn read_up_to(view: &mut ConversationView<'_>, chat: &ChatRecord, position: LogId) -> HandlerResult {
     view.put_chat(Some(chat), Some(&ChatRecord { is_flagged: false, ..chat.clone() }))?;
     let name = chat.with.clone();
+    view.skip_read_messages(&name, position);
     count_all(view, ChangedChats::from([(name.clone(), position.0)]), Box::new(|_| report_counted(name)))
 }
 

@@ -4,7 +4,7 @@ use super::ConversationView;
 use crate::user::AccountFact;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, LogId, QueryResult, StoreQuery};
+use stentor_engine::{Collection, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::state::stored;
@@ -171,9 +171,6 @@ impl ConversationView<'_> {
         if let Some(new) = new {
             let muted_until = new.muted_until(self.now.unix);
             self.record_mute(&new.with, muted_until);
-            if new.read > old.map_or(0, |old| old.read) {
-                self.skip_read_messages(&new.with, LogId(new.read));
-            }
         }
         Ok(())
     }

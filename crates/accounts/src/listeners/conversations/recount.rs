@@ -163,7 +163,8 @@ impl ChatCount {
         chat.is_flagged &= markers.is_empty();
         chat.read = chat.read.max(*read).max(closed);
         let ids = markers.iter().map(|read_marker| read_marker.id.to_string()).chain(published).collect();
-        let unread_counter = UnreadCounter::new(view, chat, ids, LogId(closed));
+        let marker_search_end = if markers.is_empty() { None } else { view.first_skippable(with) };
+        let unread_counter = UnreadCounter::new(view, chat, ids, LogId(closed), marker_search_end);
         Self { request, old, sibling: siblings.pop(), imported, unread_counter }
     }
 
@@ -185,6 +186,9 @@ impl ChatCount {
         let CountRequest { with: name, markers, sibling_name, room, .. } = request;
         let read = old.as_ref().map_or(0, |old| old.read);
         changed.extend(unread_counter.take_split_chats().into_iter().map(|chat| (chat, read)));
+        if let Some(marked) = unread_counter.newest_marked() {
+            view.skip_read_messages(&name, marked);
+        }
         let counted = unread_counter.finish(room.as_ref().map(|(room, _)| room));
         let has_lost_messages = old.as_ref().is_some_and(ChatRecord::has_message) && !counted.has_message();
         let mut new = match sibling {

@@ -1,50 +1,52 @@
-//! With `replay_read_messages = false`, the messages that the person has read no longer wait for a client. The list
-//! decides which those are, so each account that reads has one.
+//! With `replay_read_messages = false`, the messages that are marked as read no longer wait for a client. The list finds
+//! the message that a marker names, so each account that sends one has a list.
+//!
+//! Only a marker or a request proves that a message was seen. A reply does not, although the list counts the messages
+//! before it as read: it may have crossed one of them on the way, or be a backend's text in the person's name.
 
 use super::ConversationView;
 use super::rooms::room_for_chat;
 use crate::user::AccountFact;
 use stentor_engine::LogId;
 use stentor_entity_core::stanza::message_kind::read_marker_id;
-use stentor_entity_core::stanza::notification_filter::message_notification_kind;
-use stentor_xmpp::{Jid, Stanza, ns};
-
-fn is_reply(message: &Stanza) -> bool {
-    message_notification_kind(message).is_some()
-}
+use stentor_xmpp::{Jid, ns};
 
 impl ConversationView<'_> {
     fn replays_read(&self) -> bool {
         self.hosts().get(self.jid().domain()).is_none_or(|host| host.replays_read)
     }
 
-    /// Sees to it that markers and replies are counted before the next login.
-    ///
-    /// A client's reply skips nothing at once. An app may send it right after its login, and still has to get the
-    /// messages that arrived since it read the archive.
+    /// Sees to it that markers are counted before the next login.
     pub(super) fn track_reading(&mut self, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Sent { message, .. }
-                if !self.replays_read() && (is_reply(message) || read_marker_id(message).is_some()) =>
+                if !self.replays_read() && read_marker_id(message).is_some() =>
             {
                 self.start_list()
             }
             AccountFact::ItemPublished { node: ns::DISPLAYED, .. } if !self.replays_read() => {
                 self.start_list()
             }
-            AccountFact::ClientDetached { .. } if !self.replays_read() && self.is_list_behind() => {
+            AccountFact::ClientDetached { .. } if !self.replays_read() && self.has_uncounted_markers() => {
                 self.refresh_now(None)
             }
             _ => {}
         }
     }
 
-    fn is_list_behind(&self) -> bool {
-        self.summary.as_ref().is_some_and(|summary| {
-            !summary.marks.is_empty()
-                || !summary.changed.is_empty()
-                || summary.cursor < self.delivery().tail().0
-        })
+    fn has_uncounted_markers(&self) -> bool {
+        self.summary.as_ref().is_some_and(|summary| !summary.marks.is_empty())
+    }
+
+    /// The oldest entry of a chat's log that a marker could keep from the next login.
+    pub(super) fn first_skippable(&self, chat: &str) -> Option<LogId> {
+        if self.replays_read() {
+            return None;
+        }
+        match self.room_log(chat) {
+            Some((_, log)) => Some(LogId(log.position).next()),
+            None => self.first_undelivered(),
+        }
     }
 
     /// Keeps a chat's messages up to this entry from the next login.

@@ -6,7 +6,7 @@ use super::{A, C, R, says};
 use serde_json::Value;
 use stentor_engine::EntityCommand;
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::conversations::{MuteChat, ReadChat};
+use stentor_entity_core::protocol::conversations::{MuteChat, ReadChat, RefreshChats};
 use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, webhook};
 
@@ -159,11 +159,7 @@ fn login_skips_what_a_backend_has_marked_as_read() {
         writes_to_carol(&mut scenario, "d2");
         scenario.crashes();
         scenario.advance_time(10);
-        logs_in(&mut scenario, C);
-        let got = texts(&mut scenario, C);
-        let mut got: Vec<&str> = got.split(' ').collect();
-        got.sort_by_key(|text| text.starts_with('['));
-        assert_eq!(got.join(" "), expected);
+        assert_eq!(texts_at_login(&mut scenario), expected);
     }
 }
 
@@ -190,28 +186,57 @@ fn login_skips_corrections_and_retractions_at_the_end_of_a_read_chat() {
     assert_eq!(texts(&mut scenario, C), "new");
 }
 
+fn replies_in_both_chats(scenario: &mut Scenario, client: &str) {
+    for (to, kind) in [(R, "groupchat"), (ALICE, "chat")] {
+        let reply = format!("<message to='{to}' type='{kind}' id='{kind}'><body>reply</body></message>");
+        scenario.sends(client, &reply);
+    }
+}
+
+/// The texts that Carol gets at a login, without her replies. Those of the room come last.
+fn texts_at_login(scenario: &mut Scenario) -> String {
+    logs_in(scenario, C);
+    let got = texts(scenario, C);
+    let mut got: Vec<&str> = got.split(' ').filter(|text| !text.contains("reply")).collect();
+    got.sort_by_key(|text| text.starts_with('['));
+    got.join(" ")
+}
+
 #[test]
-fn login_skips_what_another_client_has_replied_to() {
-    for (replays_read, expected) in [(true, "d1 d2 [r1]"), (false, "d2")] {
-        let mut scenario = chat(replays_read);
+fn reply_does_not_swallow_a_message_that_no_client_has_received() {
+    for has_list in [false, true] {
+        let mut scenario = chat(false);
+        if has_list {
+            scenario.command(CAROL, EntityCommand::Request(RefreshChats { ticket: None }.to_iq()));
+        }
         scenario.sends(A, &says("r1"));
         writes_to_carol(&mut scenario, "d1");
         let web = "carol@a.example/web";
         scenario.connects(web);
-        for (to, kind) in [(R, "groupchat"), (ALICE, "chat")] {
-            scenario.sends(
-                web,
-                &format!("<message to='{to}' type='{kind}' id='{kind}'><body>reply</body></message>"),
-            );
-        }
+        replies_in_both_chats(&mut scenario, web);
         scenario.closes(web);
-        writes_to_carol(&mut scenario, "d2");
-        logs_in(&mut scenario, C);
-        let got = texts(&mut scenario, C);
-        let mut got: Vec<&str> = got.split(' ').filter(|text| !text.contains("reply")).collect();
-        got.sort_by_key(|text| text.starts_with('['));
-        assert_eq!(got.join(" "), expected);
+        assert_eq!(missed(&mut scenario), [format!("{CAROL} r1")]);
+        scenario.advance_time(60);
+        assert_eq!(texts_at_login(&mut scenario), "d1 [r1]");
     }
+}
+
+#[test]
+fn marker_before_a_reply_skips_only_the_marked_messages() {
+    let mut scenario = chat(false);
+    for number in [1, 2] {
+        scenario.sends(A, &says(&format!("r{number}")));
+        writes_to_carol(&mut scenario, &format!("d{number}"));
+    }
+    let web = "carol@a.example/web";
+    scenario.connects(web);
+    for (to, kind, id) in [(R, "groupchat", "r1"), (ALICE, "chat", "d1")] {
+        let marker = format!("<displayed xmlns='urn:xmpp:chat-markers:0' id='{id}'/>");
+        scenario.sends(web, &format!("<message to='{to}' type='{kind}' id='read'>{marker}</message>"));
+    }
+    replies_in_both_chats(&mut scenario, web);
+    scenario.closes(web);
+    assert_eq!(texts_at_login(&mut scenario), "d2 [r2]");
 }
 
 #[test]
