@@ -161,6 +161,12 @@ def upgrade_keeps_messages_and_settings(trial: Trial) -> None:
 
 
 def old_container_makes_backups_once_asked() -> None:
+    # A container that first started with 0.3.0 has no folder for backups in its settings.
+    shell("docker compose exec server sed -i '\\|^folder = ./var/backups/|d' /var/lib/stentor/stentor.toml")
+    stentor("reload")
+    shell("docker compose exec server find /var/backups/stentor -mindepth 1 -delete")
+    shell("docker compose down")
+    start()
     assert shell("docker compose exec server ls /var/backups/stentor") == ""
     uncomment("STENTOR__BACKUPS__FOLDER")
     start()

@@ -3,7 +3,7 @@
 
 # The commit of the release from which the trials upgrade.
 # shellcheck disable=SC2034 # The trials read it.
-readonly PREVIOUS=49ead88e54db8806d101fcc2bea6d2825c439afc
+readonly PREVIOUS=0080e565e725d8f0191f38f2a4da8ff1965ef91e
 
 # program_of_release COMMIT: prints the path of that commit's server. It is compiled from the history, once.
 program_of_release() {

@@ -30,7 +30,7 @@ pub struct TrashEntry {
     pub jid: String,
     /// [`PendingDeletion::erase_at`] of the deletion to which the entry belongs.
     pub erase_at: u64,
-    /// The groups that the account has left by its deletion. Always empty for a deletion at format level 6.
+    /// The groups that the account has left by its deletion. Only a deletion below format level 6 has any.
     pub groups: Vec<FormerMembership>,
 }
 
@@ -47,8 +47,8 @@ pub struct FormerMembership {
 
 impl TrashEntry {
     /// The entry of an account.
-    pub fn new(account: &BareJid, erase_at: u64, groups: Vec<FormerMembership>) -> Self {
-        Self { v: VERSION, jid: account.to_string(), erase_at, groups }
+    pub fn new(account: &BareJid, erase_at: u64) -> Self {
+        Self { v: VERSION, jid: account.to_string(), erase_at, groups: Vec::new() }
     }
 
     /// The entry's position in its lists.
@@ -88,7 +88,7 @@ impl JobContext {
 
     /// The entry of an account's deletion. It has no groups if its record is lost.
     pub async fn trash_entry(&self, account: &BareJid, erase_at: u64) -> ControlResult<TrashEntry> {
-        let entry = TrashEntry::new(account, erase_at, Vec::new());
+        let entry = TrashEntry::new(account, erase_at);
         let [name, _] = entry.record_names();
         Ok(self.registry_record(&name).await?.unwrap_or(entry))
     }

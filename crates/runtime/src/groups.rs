@@ -19,7 +19,7 @@ impl RuntimeHandle {
         else {
             return Err("the store did not respond; try again");
         };
-        Ok(account.local().and_then(|local| NewGroupMember::from_account(local, &query_result, self.level())))
+        Ok(account.local().and_then(|local| NewGroupMember::from_account(local, &query_result)))
     }
 
     /// Adds an account to a group of its host, as an invitation names it. Returns false if that was rejected or failed.

@@ -7,12 +7,12 @@ use crate::user::{
     respond_with,
 };
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, InjectedBugs, QueryResult};
+use stentor_engine::{InjectedBugs, QueryResult};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::profile::{
     NICK_NODE, VCARD4_NODE, contact_name, contact_name_queries,
 };
-use stentor_entity_core::groups::{self, ACCOUNT_RECORD, MemberState, account_created_at, account_query};
+use stentor_entity_core::groups::{self, ACCOUNT_RECORD, account_created_at, account_query};
 use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
 use stentor_entity_core::protocol::groups::{
     GroupAccountCreation, GroupMemberChange, GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
@@ -194,7 +194,7 @@ impl AccountGroupsView<'_> {
     /// ones cannot overtake them.
     fn report_change(&mut self) {
         let has_groups = self.existing_state().is_some_and(|own| !own.groups.is_empty());
-        if !has_groups || !self.can_report() {
+        if !has_groups {
             return;
         }
         let reports: Vec<_> = self.groups.keys().map(|id| GroupMemberChange { id: id.clone() }).collect();
@@ -202,10 +202,6 @@ impl AccountGroupsView<'_> {
         if !std::mem::replace(&mut self.is_name_reported, true) {
             self.store();
         }
-    }
-
-    fn can_report(&self) -> bool {
-        self.hosts().level >= FormatLevel::NEWEST
     }
 
     fn store(&mut self) {
@@ -236,8 +232,7 @@ impl AccountGroupsView<'_> {
         let GroupUpdate { id, version, .. } = update;
         let local = self.jid().local().unwrap_or_default().to_owned();
         let key = groups::key(self.jid());
-        let (profile_name, state) =
-            if self.can_report() { (profile_name, self.member_state()) } else { (None, MemberState::Active) };
+        let state = self.member_state();
         let ack = GroupUpdateAck { id, version, local, missing, profile_name, state }.to_command(key.jid());
         self.out.relay(key, ack);
     }
@@ -250,7 +245,7 @@ impl AccountGroupsView<'_> {
         let missing = if keeps { 0 } else { self.share_contacts(contacts) };
         self.v = 1;
         self.version = update.version;
-        self.is_name_reported |= self.groups.is_empty() && self.can_report();
+        self.is_name_reported |= self.groups.is_empty();
         let was_restricted = self.is_restricted();
         let before = match &update.membership {
             Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),

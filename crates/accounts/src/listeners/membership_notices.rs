@@ -5,12 +5,12 @@
 
 use crate::user::{AccountFact, AccountListener, AccountView};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, LogId};
+use stentor_engine::LogId;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{Jid, Stanza, ns};
 
-/// The record of [`MembershipNotices`] in the collection `state`. From format level 6.
+/// The record of [`MembershipNotices`] in the collection `state`.
 const RECORD: &str = "notices";
 /// Notices that are remembered. An older one is delivered in any case.
 const NOTICES_MAX: usize = 200;
@@ -83,9 +83,6 @@ impl MembershipNoticesView<'_> {
         let is_room = |from: &&Jid| from.is_bare() && self.hosts().is_room_service(from.domain());
         let Some(room) = message.from().filter(is_room) else { return };
         let Some(kind) = NoticeKind::of(message) else { return };
-        if self.hosts().level < FormatLevel::NEWEST {
-            return;
-        }
         let mut notices = std::mem::take(&mut self.notices);
         notices.retain(|notice| self.is_waiting(LogId(notice.id)));
         notices.drain(..(notices.len() + 1).saturating_sub(NOTICES_MAX));

@@ -21,8 +21,8 @@ use crate::limits::BACKUP_MANIFEST_BYTES_MAX;
 
 pub(super) const MANIFEST_FILE: &str = "backup.json";
 pub(super) const STORE_FILE: &str = "store";
-/// The version of the folder's layout that 0.3.0 can restore.
-pub(super) const PLAIN_VERSION: u32 = 1;
+/// The version of the folder's layout that 0.3.0 wrote.
+const PLAIN_VERSION: u32 = 1;
 pub(super) const COMPRESSED_VERSION: u32 = 2;
 
 /// The description of a complete backup.

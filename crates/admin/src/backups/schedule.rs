@@ -8,7 +8,6 @@ use std::time::Instant;
 use data_encoding::HEXLOWER;
 use parking_lot::Mutex;
 use stentor_config::{BackupsConfig, Config};
-use stentor_engine::FormatLevel;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -181,7 +180,6 @@ impl AdminContext {
             folder: folder.to_owned(),
             server: self.backups.server.clone(),
             is_scheduled,
-            is_compressed: self.administration.level() >= FormatLevel::NEWEST,
         };
         let context = self.clone();
         let made = spawn_blocking(move || {

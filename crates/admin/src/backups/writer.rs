@@ -8,8 +8,7 @@ use stentor_files::{create_folder, sync_folder, sync_name};
 use stentor_store::{ExportSummary, Store, StoreExportError};
 
 use super::manifest::{
-    self, BackupFolder, BackupManifest, COMPRESSED_VERSION, MANIFEST_FILE, PLAIN_VERSION, STORE_FILE,
-    error_at,
+    self, BackupFolder, BackupManifest, COMPRESSED_VERSION, MANIFEST_FILE, STORE_FILE, error_at,
 };
 use super::space::{GuardedFile, WriteGuard};
 use super::{compression, rotation, uploads};
@@ -25,8 +24,6 @@ pub(super) struct BackupWriter {
     /// The id of this server.
     pub(super) server: String,
     pub(super) is_scheduled: bool,
-    /// False while the operator can go back to a release that restores no compressed backup.
-    pub(super) is_compressed: bool,
 }
 
 impl BackupWriter {
@@ -74,11 +71,7 @@ impl BackupWriter {
         // Damaged blocks are set aside, so that all others can be read.
         let damage = self.store.repair().map_err(io::Error::other)?;
         let mut store_file = GuardedFile::create(&draft.join(STORE_FILE), guard)?;
-        let export = if self.is_compressed {
-            compression::compress(&mut store_file, |to| self.export(to))?
-        } else {
-            self.export(&mut store_file)?
-        };
+        let export = compression::compress(&mut store_file, |to| self.export(to))?;
         let store_bytes = store_file.finish()?;
         // The files come second, so that each file to which a saved message links is saved too.
         let others = manifest::list(&self.folder, &self.server)?;
@@ -86,7 +79,7 @@ impl BackupWriter {
         let previous = previous.map(|backup| backup.path.as_path());
         let saved = uploads::save(self.uploads.as_deref(), draft, previous, guard)?;
         let manifest = BackupManifest {
-            v: if self.is_compressed { COMPRESSED_VERSION } else { PLAIN_VERSION },
+            v: COMPRESSED_VERSION,
             server: self.server.clone(),
             name: self.unused_name(time),
             time,
@@ -154,7 +147,6 @@ mod tests {
             folder: root.path().join("backups"),
             server: "a".to_owned(),
             is_scheduled: true,
-            is_compressed: true,
         };
         let first = writer.write(&|_| Ok(())).unwrap();
         fs::write(uploads.join("files/new"), vec![7; 200_000]).unwrap();

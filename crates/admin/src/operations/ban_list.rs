@@ -3,7 +3,6 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
 use stentor_entity_core::HostRules;
 use stentor_entity_core::protocol::accounts::RecheckRooms;
 use stentor_jobs::health::summarize_names;
@@ -123,7 +122,7 @@ fn remaining_bans_warning(context: &AdminContext, caller: &Caller, jid: &BareJid
 
 /// Lets the rooms of an account of this server subscribe it again. An idle room would not notice the end of the ban.
 async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult {
-    if context.hosts().get(jid.domain()).is_none() || context.administration.level() < FormatLevel::NEWEST {
+    if context.hosts().get(jid.domain()).is_none() {
         return Done::OK;
     }
     match context.send_request(jid, RecheckRooms {}).await {

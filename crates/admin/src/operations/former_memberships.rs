@@ -1,7 +1,9 @@
-//! Deleted accounts below format level 6, where groups have no dormant members. Such an account leaves its groups, and
-//! its entry in the registry names them. The end of the upgrade makes it a dormant member.
+//! Accounts that were deleted or disabled below format level 6, where groups had no dormant members. A deleted one has left
+//! its groups, and its entry in the registry names them.
+//!
+//! The end of each upgrade makes them dormant members, because a store can be raised past level 5 without that step.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use stentor_entity_core::groups::{GroupEdit, NewGroupMember};
 use stentor_jobs::trash::{FormerMembership, TrashEntry};
@@ -9,71 +11,10 @@ use stentor_xmpp::BareJid;
 
 use super::group_names::group_address;
 use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};
-use super::user_groups::{existing_group, has_chosen_members};
-use crate::inputs::AccountJid;
+use super::user_groups::existing_group;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, ControlError, OperationResult};
-
-/// The memberships of some accounts, by account.
-pub(super) type FormerMemberships = BTreeMap<BareJid, Vec<FormerMembership>>;
-
-/// Reads each of the accounts' groups once. `groups` has those of each account. The groups of a directory and
-/// those of everybody keep their members.
-pub(super) async fn read_memberships(
-    context: &AdminContext,
-    accounts: &[AccountJid],
-    groups: &[BTreeSet<BareJid>],
-) -> OperationResult<FormerMemberships> {
-    let mut by_group: BTreeMap<BareJid, Vec<&BareJid>> = BTreeMap::new();
-    for (account, own_groups) in accounts.iter().zip(groups) {
-        for group in own_groups {
-            by_group.entry(group.clone()).or_default().push(account);
-        }
-    }
-    let mut memberships = FormerMemberships::new();
-    for (group, members) in by_group {
-        let Some(stored) = existing_group(context, &group).await? else { continue };
-        if !has_chosen_members(&stored.head) {
-            continue;
-        }
-        for account in members {
-            let Some(member) = stored.member(account.local().unwrap_or_default()) else { continue };
-            memberships.entry(account.clone()).or_default().push(FormerMembership {
-                id: group.local().unwrap_or_default().to_owned(),
-                created: stored.head.created,
-                name: member.name.clone(),
-            });
-        }
-    }
-    Ok(memberships)
-}
-
-/// Removes the accounts from their groups, with one change for each group. Returns a warning for each group that refuses.
-pub(super) async fn leave_groups(
-    context: &AdminContext,
-    accounts: &[AccountJid],
-    memberships: &FormerMemberships,
-) -> OperationResult<Vec<String>> {
-    let mut by_group: BTreeMap<BareJid, Vec<String>> = BTreeMap::new();
-    for account in accounts {
-        for membership in memberships.get(&account.0).into_iter().flatten() {
-            let local = account.local().unwrap_or_default().to_owned();
-            by_group.entry(group_address(&membership.id, account.domain())?).or_default().push(local);
-        }
-    }
-    let mut warnings = Vec::new();
-    for (group, locals) in by_group {
-        match context.change_group(&group, false, GroupEdit::Remove(locals)).await {
-            Ok(_) => {}
-            Err(error) if error.http_status() < 500 => {
-                warnings.push(format!("the deleted accounts stay in {group} until they are erased: {error}"));
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(warnings)
-}
 
 /// Adds the accounts to the groups in their entries, with one change for each group. Returns the warnings.
 pub(super) async fn rejoin_groups(
@@ -144,7 +85,7 @@ async fn adopt_deleted_accounts(context: &AdminContext) -> OperationResult<()> {
         }
         rejoin_groups(context, &entries).await?;
         for (account, entry) in &entries {
-            context.put_trash_entry(&TrashEntry::new(account, entry.erase_at, Vec::new())).await?;
+            context.put_trash_entry(&TrashEntry::new(account, entry.erase_at)).await?;
         }
         position = next;
         if position.is_none() {

@@ -242,8 +242,7 @@ impl Operation for MoveAll {
         let remaining = moves.get(progress.done..).unwrap_or_default();
         let mut invitations = GroupInvitations::read(context, domain).await?;
         let whole = plan_moves(context, domain, remaining, &invitations).await?;
-        let mut warnings = whole.warnings(context).await?;
-        warnings.extend(invitations.staying_warning(context, remaining).await?);
+        let warnings = whole.warnings(context).await?;
         check_warnings(self.stop_on_warning, &warnings)?;
         report.warnings.extend(warnings);
         // One move at a time, so that the progress says where a retry has to continue.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationSummary};
 use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord};
 use stentor_xmpp::BareJid;
@@ -93,8 +93,6 @@ impl InvitedGroupRecords {
 pub(super) struct GroupInvitations {
     host: BareJid,
     all: Vec<InvitationSummary>,
-    /// False below format level 6, where the host may run on a member that cannot change an invitation.
-    can_move: bool,
 }
 
 fn is_invited_to(invitation: &InvitationSummary, group: &BareJid, head: &GroupRecord) -> bool {
@@ -111,7 +109,7 @@ impl GroupInvitations {
     pub(super) async fn read(context: &AdminContext, domain: &str) -> OperationResult<Self> {
         let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
         let all = all_invitations(context, &host, None).await?;
-        Ok(Self { host, all, can_move: context.administration.level() >= FormatLevel::NEWEST })
+        Ok(Self { host, all })
     }
 
     /// The change for each invited person, if each first group is replaced by the second, or else deleted.
@@ -121,9 +119,10 @@ impl GroupInvitations {
         replacements: &[(&BareJid, Option<&BareJid>)],
     ) -> OperationResult<Vec<MemberChange>> {
         let records = InvitedGroupRecords::read(context, &self.host, &self.all).await?;
-        let possible = replacements.iter().filter(|(_, to)| self.can_move || to.is_none());
-        let new_ids: HashMap<&str, Option<&str>> =
-            possible.filter_map(|(from, to)| Some((from.local()?, to.and_then(BareJid::local)))).collect();
+        let new_ids: HashMap<&str, Option<&str>> = replacements
+            .iter()
+            .filter_map(|(from, to)| Some((from.local()?, to.and_then(BareJid::local))))
+            .collect();
         let mut changes = Vec::new();
         for invitation in &self.all {
             let before: BTreeSet<String> =
@@ -142,27 +141,6 @@ impl GroupInvitations {
         Ok(changes)
     }
 
-    /// The warning for moves whose invitations stay behind. `None` if there are none.
-    pub(super) async fn staying_warning(
-        &self,
-        context: &AdminContext,
-        moves: &[(&BareJid, &BareJid)],
-    ) -> OperationResult<Option<String>> {
-        if self.can_move {
-            return Ok(None);
-        }
-        for (from, _) in moves {
-            let head = context.group_head(from).await?;
-            if self.all.iter().any(|invitation| is_invited_to(invitation, from, &head)) {
-                return Ok(Some(
-                    "unused invitations keep their old groups, because the upgrade is not finished"
-                        .to_owned(),
-                ));
-            }
-        }
-        Ok(None)
-    }
-
     /// Replaces one group by another in each invitation.
     pub(super) async fn move_to(
         &mut self,
@@ -170,9 +148,6 @@ impl GroupInvitations {
         from: &BareJid,
         to: &BareJid,
     ) -> OperationResult<()> {
-        if !self.can_move {
-            return Ok(());
-        }
         let source = context.group_head(from).await?;
         let target = group_reference(to.local().unwrap_or_default(), &context.group_head(to).await?);
         let mut changed = Vec::new();

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     DeclaredPerson, RoomDeclaration, RoomDeclared, UserRoomPolicy,
@@ -167,16 +167,6 @@ impl Operation for Set {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeclaredRoom> {
         require_room_service(context, &self.room)?;
         context.require_open(self.room.domain())?;
-        // A cluster member of the previous release would ignore these options.
-        let level = context.administration.level();
-        if self.policy() != UserRoomPolicy::Keep {
-            level
-                .require(FormatLevel::NEWEST, "refusing or taking over a user's room")
-                .map_err(ControlError::not_configured)?;
-        }
-        if self.keep_bans {
-            level.require(FormatLevel::NEWEST, "keeping bans").map_err(ControlError::not_configured)?;
-        }
         let ranked: Vec<_> = self.ranked().map(|(person, rank)| (person.clone(), rank)).collect();
         let named: Vec<String> = ranked.iter().map(|(person, _)| person.jid.to_string()).collect();
         let declared = ranked.into_iter().map(|(person, rank)| declare(context, caller, person, rank));
@@ -289,11 +279,10 @@ async fn declare(
         )));
     }
     let profile = if is_local { context.profile_summary(&jid).await? } else { None };
-    let is_missing = is_local && profile.is_none();
-    if is_missing && context.administration.removed_until(jid.clone()).await == Some(u64::MAX) {
+    let has_no_account = is_local && profile.is_none();
+    if has_no_account && context.administration.removed_until(jid.clone()).await == Some(u64::MAX) {
         return Ok(None);
     }
-    let has_no_account = is_missing && context.administration.level() >= FormatLevel::NEWEST;
     let default_nick = match (&person.nickname, profile) {
         (None, Some(profile)) => profile.nickname.or(profile.full_name),
         _ => None,

@@ -8,14 +8,14 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, FormatLevel};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::account_model::PendingDeletion;
 use stentor_entity_core::groups::MemberState;
 use stentor_entity_core::protocol::accounts::{RestoreAccount, TrashAccount};
 use stentor_jobs::trash::TrashEntry;
 use stentor_xmpp::BareJid;
 
-use super::former_memberships::{FormerMemberships, leave_groups, read_memberships, rejoin_groups};
+use super::former_memberships::rejoin_groups;
 use super::owned_rooms;
 use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
 use super::user_groups::{existing_group, groups_of, poll_until};
@@ -73,18 +73,9 @@ impl Operation for Trash {
         let erase_at = AdminContext::now() + days * MILLISECONDS_PER_DAY;
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let groups = batch.step(|account| async move { groups_of(context, &account).await }).await?;
-        let memberships = if context.administration.level() < FormatLevel::NEWEST {
-            read_memberships(context, &batch.accounts, &groups).await?
-        } else {
-            FormerMemberships::new()
-        };
-        let entry_of = |account: &BareJid| {
-            TrashEntry::new(account, erase_at, memberships.get(account).cloned().unwrap_or_default())
-        };
-        batch.step(|account| trash(context, caller, entry_of(&account), account, self.force)).await?;
-        let mut warnings = leave_groups(context, &batch.accounts, &memberships).await?;
+        batch.step(|account| trash(context, caller, account, erase_at, self.force)).await?;
         wait_for_lists(context, groups, &batch.accounts, true).await?;
-        warnings.extend(owned_rooms::warnings(context, caller, &batch.accounts).await);
+        let warnings = owned_rooms::warnings(context, caller, &batch.accounts).await;
         batch.finish(warnings)
     }
 
@@ -100,8 +91,8 @@ impl Operation for Trash {
 async fn trash(
     context: &AdminContext,
     caller: &Caller,
-    entry: TrashEntry,
     account: AccountJid,
+    erase_at: u64,
     is_forced: bool,
 ) -> OperationResult<()> {
     if context.pending_deletion(&account).await?.is_some() {
@@ -109,8 +100,8 @@ async fn trash(
     }
     let _guard =
         context.protect_last_administrator(caller, AffectedAccounts::Account(&account), is_forced).await?;
-    context.put_trash_entry(&entry).await?;
-    context.send_request(&account, TrashAccount { erase_at: entry.erase_at }).await
+    context.put_trash_entry(&TrashEntry::new(&account, erase_at)).await?;
+    context.send_request(&account, TrashAccount { erase_at }).await
 }
 
 /// Waits a moment until these groups know which of the accounts are deleted, so that the next request sees that.
@@ -120,9 +111,6 @@ async fn wait_for_lists(
     accounts: &[AccountJid],
     is_deleted: bool,
 ) -> OperationResult<()> {
-    if context.administration.level() < FormatLevel::NEWEST {
-        return Ok(());
-    }
     let groups: BTreeSet<BareJid> = groups.into_iter().flatten().collect();
     let all_know = || async {
         for group in &groups {

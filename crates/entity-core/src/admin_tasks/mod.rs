@@ -55,12 +55,12 @@ pub enum AdminCommand {
     /// [`InvitationPage`].
     Revoke(Vec<String>),
     /// To a host: give each invitation with such an id these [groups](InvitationSummary::groups). The response is as for
-    /// [`Self::Revoke`]. From format level 6.
+    /// [`Self::Revoke`].
     Regroup(BTreeMap<String, String>),
-    /// To a room: compute the occupant id (XEP-0421) of this bare address, which is the response. From format level 6.
+    /// To a room: compute the occupant id (XEP-0421) of this bare address, which is the response.
     OccupantId(String),
     /// To an account, a room or a node: erase a batch of what it has of a removed account. The response is
-    /// [`erasure::ErasureResult`]. From format level 6.
+    /// [`erasure::ErasureResult`].
     Erase(erasure::ErasureCommand),
 }
 

@@ -50,7 +50,7 @@ pub enum GroupEdit {
     Add(Vec<NewGroupMember>),
     /// Removes the members with these localparts.
     Remove(Vec<String>),
-    /// Asks the accounts with these localparts for their state, if they are members. From format level 6.
+    /// Asks the accounts with these localparts for their state, if they are members.
     Refresh(Vec<String>),
     /// Deletes the group.
     Delete,

@@ -12,7 +12,7 @@ use crate::stored::{self, ROWS_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
-use stentor_engine::{Collection, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{Collection, QueryResult, StoreQuery};
 use stentor_xmpp::BareJid;
 
 /// One record for each group, under its id.
@@ -118,7 +118,7 @@ impl GroupRecord {
     }
 }
 
-/// The state of a membership, which follows that of the account. Below format level 6, each member is active.
+/// The state of a membership, which follows that of the account. Records from before format level 6 are all active.
 ///
 /// A member that is not active is *dormant*. It is on no roster, and gets no contacts. It keeps its restriction and its
 /// affiliation in the room, and moves with its group.
@@ -317,14 +317,10 @@ impl NewGroupMember {
     }
 
     /// The member for the account with this localpart. `None` if there is no account.
-    pub fn from_account(local: &str, query_result: &[QueryResult], level: FormatLevel) -> Option<Self> {
+    pub fn from_account(local: &str, query_result: &[QueryResult]) -> Option<Self> {
         let [account @ .., QueryResult::Record(disabled)] = query_result else { return None };
-        let state = if level >= FormatLevel::NEWEST {
-            let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
-            MemberState::of_account(disabled.as_ref())
-        } else {
-            MemberState::Active
-        };
+        let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
+        let state = MemberState::of_account(disabled.as_ref());
         Some(Self { local: local.to_owned(), created: account_created_at(account)?, name: None, state })
     }
 }

@@ -164,8 +164,8 @@ elements! { super::DOMAINS;
 const BOUNDARIES: &str = "urn:stentor:boundaries:1";
 
 elements! { BOUNDARIES;
-    /// In a stanza that the server has written for an account: it passes the boundaries between accounts. From format
-    /// level 6, also in the notice of a group's room to a new member.
+    /// In a stanza that the server has written for an account: it passes the boundaries between accounts. It is also
+    /// in the notice of a group's room to a new member.
     BoundaryPass = "pass" {}
     /// In a stanza to another account of the domain: the sender's groups, and whether one of them is restricted.
     SenderGroups = "groups" { is_restricted: bool = "restricted", ids: Vec<String> = TextChildren("id", BOUNDARIES) }
@@ -186,7 +186,7 @@ as_json! { "urn:stentor:memberships:1";
     RecheckRooms = "recheck" -> (),
 }
 
-/// Lets all rooms to which the account belongs decide about it again. From format level 6.
+/// Lets all rooms to which the account belongs decide about it again.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecheckRooms {}
 

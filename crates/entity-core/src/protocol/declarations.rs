@@ -18,10 +18,10 @@ pub struct RoomDeclaration {
     pub people: Vec<DeclaredPerson>,
     /// True if all other members, admins and owners lose their affiliations.
     pub removes_others: bool,
-    /// True if people who are banned from the room stay so, although they are named. From format level 6.
+    /// True if people who are banned from the room stay so, although they are named.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_bans: bool,
-    /// The policy for a room that a user has created. From format level 6.
+    /// The policy for a room that a user has created.
     #[serde(default, skip_serializing_if = "UserRoomPolicy::is_keep")]
     pub if_user_created: UserRoomPolicy,
     /// The text for the people whose affiliations change. Without one, they are not notified.
@@ -58,7 +58,7 @@ pub struct DeclaredPerson {
     pub nick: Option<String>,
     /// The nickname for a person who has none. It gets a number if it is taken.
     pub default_nick: Option<String>,
-    /// True if the sender has found no such account, so that the room need not ask it again. From format level 6.
+    /// True if the sender has found no such account, so that the room need not ask it again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_account: bool,
 }

@@ -49,10 +49,10 @@ pub struct GroupUpdateAck {
     pub local: String,
     /// The number of contacts for which its roster had no room. `None` if the account cannot be a member.
     pub missing: Option<usize>,
-    /// The name in the account's profile. From format level 6.
+    /// The name in the account's profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile_name: Option<String>,
-    /// Whether the account is disabled or deleted. From format level 6.
+    /// Whether the account is disabled or deleted.
     #[serde(default, skip_serializing_if = "MemberState::is_active")]
     pub state: MemberState,
 }
@@ -112,7 +112,7 @@ pub struct GroupAccountCreation {
 }
 
 /// A member's state or the name in its profile may have changed, so the account needs an update to respond to. It is a
-/// reliable message. From format level 6.
+/// reliable message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupMemberChange {
     /// The group's id.

@@ -13,7 +13,7 @@ pub(super) const NS: &str = "urn:stentor:rooms:1";
 elements! { NS;
     /// An operator creates the room.
     CreateRoom = "found" -> () { owner: BareJid }
-    /// From a room to an account: whether the room stores something about it. From format level 6, a change without a
+    /// From a room to an account: whether the room stores something about it. A change without a
     /// notice also says whether it is a member now.
     RoomMembershipNotice = "belongs" { is: bool, is_member_silently: Option<bool> = "silent-member" }
     /// From a room to an account: the room will never retransmit its reliable messages up to this one.

@@ -42,7 +42,7 @@ pub struct RoomSubscription {
 }
 
 /// The settings of a room that a list of chats shows. After a change, the room sends them to each subscriber's account
-/// as a reliable message, from format level 6.
+/// as a reliable message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoomDetails {
     /// The room's name. It may be empty.
@@ -66,7 +66,7 @@ pub struct SubscriptionGap {
     pub after: u64,
     /// The last message in the gap.
     pub last: u64,
-    /// True if a ban has paused the subscription, which then went on. The room names such a gap. From format level 6.
+    /// True if a ban has paused the subscription, which then went on. The room names such a gap.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pause: bool,
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_engine::FormatLevel;
 use stentor_entity_core::groups::{GroupEdit, GroupRecord, NewGroupMember};
 use stentor_xmpp::BareJid;
 
@@ -156,12 +155,9 @@ impl JobContext {
             }
             members.push(NewGroupMember { name: name.cloned(), ..member });
         }
-        // Below this level, a disabled member would stay on the others' rosters.
-        if self.administration.level() >= FormatLevel::NEWEST {
-            let dormant =
-                group.disabled.iter().filter_map(|local| Some(stored.member(local)?.to_new_member(local)));
-            members.extend(dormant);
-        }
+        let dormant =
+            group.disabled.iter().filter_map(|local| Some(stored.member(local)?.to_new_member(local)));
+        members.extend(dormant);
 
         let is_stored = |member: &NewGroupMember| {
             stored.member(&member.local).is_some_and(|existing| existing.name == member.name)

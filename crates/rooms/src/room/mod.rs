@@ -96,7 +96,7 @@ pub struct Room {
     expiry: ArchiveExpiry,
     /// When it was created, in milliseconds since 1970 UTC.
     created_at: u64,
-    /// True if a user has created it, and no backend has taken it over. From format level 6.
+    /// True if a user has created it, and no backend has taken it over.
     is_user_created: bool,
     config: RoomConfig,
     /// The key for the ids of occupants.

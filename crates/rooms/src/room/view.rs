@@ -11,7 +11,7 @@ use crate::room::rights::OccupantPrivileges;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use stentor_engine::{Effects, EntityKey, FormatLevel, LogId, Now, QueryResult, StoreQuery};
+use stentor_engine::{Effects, EntityKey, LogId, Now, QueryResult, StoreQuery};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::ReliableDelivery;
 use stentor_entity_core::protocol::InternalElement;
@@ -360,9 +360,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
             if is_announced {
                 let mut notice = self.room.affiliation_notice(user, RoomAffiliation::Member);
                 // A restricted account learns only afterwards that the room is within its reach.
-                if self.hosts().level >= FormatLevel::NEWEST {
-                    notice.push(&BoundaryPass {}.to_element());
-                }
+                notice.push(&BoundaryPass {}.to_element());
                 self.post([(EntityKey::User(user.clone()), notice)]);
             }
         } else {

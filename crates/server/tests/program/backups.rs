@@ -1,12 +1,14 @@
 //! The backups that the server makes by itself, from the schedule to the restore.
 
 use std::fs;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rustix::process::Signal;
 use serde_json::Value;
+use stentor_admin::backups::decompressed;
 use stentor_testkit::checked::{CheckedServer, address, wait_for, web};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::database::{MEMBER, TestDatabase};
@@ -133,19 +135,32 @@ fn scheduled_backup_restores_people_messages_and_files_on_an_empty_server() {
     stop(server);
 }
 
+/// Turns a backup into one as 0.3.0 wrote it, whose store is not compressed.
+fn make_plain(backup: &Path) {
+    let mut store = Vec::new();
+    let compressed = fs::File::open(backup.join("store")).unwrap();
+    decompressed(compressed).unwrap().read_to_end(&mut store).unwrap();
+    let file = backup.join("backup.json");
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    manifest["v"] = 1.into();
+    manifest["store_bytes"] = store.len().into();
+    fs::write(file, manifest.to_string()).unwrap();
+    fs::write(backup.join("store"), store).unwrap();
+}
+
 #[test]
-fn backups_are_compressed_once_the_upgrade_is_finished_and_both_kinds_restore() {
+fn backups_are_compressed_during_an_upgrade_and_older_plain_ones_restore() {
     let folder = tempfile::tempdir().unwrap();
     let server = CheckedServer::start(&[]).kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     server.ensure_account("new@example.org");
     configure(&server, folder.path(), SMALL_RESERVE);
     let plain = wait_for_backups(&server, 1).remove(0);
-    assert_succeeds(&server, "cluster upgrade finish");
+    make_plain(&plain);
     let compressed = back_up_now(&server);
     assert_eq!(wait_for_backups(&server, 2), [compressed.clone(), plain.clone()]);
     let [before, after] = [&plain, &compressed].map(|backup| fs::read(backup.join("store")).unwrap());
-    assert!(before.starts_with(b"{\"stentor_export\":6}") && after.len() < before.len() / 2);
-    assert!(fs::read_to_string(plain.join("backup.json")).unwrap().contains("\"v\": 1,"));
+    assert!(before.starts_with(b"{\"stentor_export\":7}") && after.len() < before.len() / 2);
+    assert!(fs::read_to_string(compressed.join("backup.json")).unwrap().contains("\"v\": 2,"));
 
     let mut server = server;
     for backup in [&plain, &compressed, &compressed.join("store")] {

@@ -1,12 +1,18 @@
 //! People who leave and return: their groups while they are away, and the ways back.
 
+use std::fs;
+use std::process::Command;
+
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, wait_for};
+use stentor_testkit::mock_service::MockService;
 
 use crate::console_client::ConsoleFixture;
 use crate::console_steps::{ConsoleUser, members};
-use crate::domains::{assert_fails, assert_succeeds, change_file, stop};
-use crate::released::on_data_of;
+use crate::domains::{assert_fails, stop};
+use crate::released::{golden, on_data_of};
 use crate::sheet::{apply, groups_of, import, sign_up};
 
 const UNDO: (&str, &str) = ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30");
@@ -186,25 +192,45 @@ fn invitations_move_up_with_their_class() {
     console.stop(&[]);
 }
 
+/// A server that has restored the backup of 0.3.0, with two changes. Uwe, whose deletion has taken him out of `class`, can
+/// be restored for centuries. Gina is disabled, which `team` does not know.
+fn on_leavers_of_level_5() -> (CheckedServer, MockService) {
+    let unpacked = Command::new("gzip").arg("-dc").arg(golden("49ead88/backup.jsonl.gz")).output().unwrap();
+    let original = String::from_utf8(unpacked.stdout).unwrap();
+    let (rows, end) = original.trim_end().rsplit_once('\n').unwrap();
+    let disabled = json!({ "record": {
+        "kind": "u", "owner": "gina@example.org", "collection": "state", "key": "disabled", "version": 1,
+        "value": r#"{"v":1,"since":1798833731593,"reason":null}"#,
+    } });
+    let rows = format!("{}\n{disabled}\n", rows.replace("1830369731575", "9830369731575"));
+    let count = serde_json::from_str::<Value>(end).unwrap()["end"]["rows"].as_u64().unwrap() + 1;
+    let end = json!({ "end": { "rows": count, "sha256": HEXLOWER.encode(&Sha256::digest(&rows)) } });
+
+    let (server, receiver) = on_data_of("49ead88");
+    let backup = server.folder().join("backup");
+    fs::write(&backup, format!("{rows}{end}\n")).unwrap();
+    (server.kill_and_restore(&backup), receiver)
+}
+
 #[test]
-fn people_who_left_before_the_upgrade_become_dormant_at_its_end() {
-    let (server, _receiver) = on_data_of("49ead88");
-    change_file(&server, |text| text + "[admin]\nundo_delete_days = 30\n");
-    assert_succeeds(&server, "reload");
-    create_accounts(&server, &["ann", "dan", "del", "eve"]);
-    run(&server, "group create 5a@ ann@ dan@ del@ eve@ --restricted");
+fn people_who_left_before_level_6_become_dormant_at_the_end_of_the_upgrade() {
+    let (server, _receiver) = on_leavers_of_level_5();
     run(&server, "group create 6a@ --restricted");
-    run(&server, "user disable dan@");
-    run(&server, "user trash del@ eve@");
-    wait_for("the deleted ones have left", || contacts(&server, "ann") == ["dan"]);
-    run(&server, "user restore eve@");
-    wait_for("Eve is back", || contacts(&server, "ann") == ["dan", "eve"]);
+    assert_eq!(contacts(&server, "hugo"), ["gina"]);
 
     run(&server, "cluster upgrade finish");
-    wait_for("Dan is dormant", || contacts(&server, "ann") == ["eve"]);
-    run(&server, "group move-all --from 5a@ --to 6a@");
-    run(&server, "user restore del@");
-    assert_eq!(groups_of(&server, "del"), ["6a"]);
+    wait_for("Gina is dormant", || contacts(&server, "hugo").is_empty());
+    run(&server, "group move-all --from class@ --to 6a@");
+    run(&server, "user restore uwe@");
+    assert_eq!(groups_of(&server, "uwe"), ["6a"]);
+    stop(server);
+}
+
+#[test]
+fn account_that_was_deleted_before_level_6_rejoins_its_group_before_the_end_of_the_upgrade() {
+    let (server, _receiver) = on_leavers_of_level_5();
+    run(&server, "user restore uwe@");
+    wait_for("Uwe is back", || contacts(&server, "tess") == ["uwe"]);
     stop(server);
 }
 

@@ -171,6 +171,27 @@ fn data_of_format_level_5_is_used() {
     check_golden_data(server, 4);
 }
 
+/// Besides the data that `check_golden_data` checks, this store has the records of level 6.
+#[test]
+fn data_of_format_level_6_is_used() {
+    let (server, _receiver) = on_data_of("0080e56");
+    for (command, expected) in [
+        ("contact list zoe@example.org", &["Wim Wolf"][..]),
+        ("group show choir@example.org", &["wim@example.org", "xenia@example.org"]),
+        ("chat list zoe@example.org", &["quiet@rooms.example.org", "Quiet"]),
+        ("check push wim@example.org", &["phone/"]),
+        ("token list", &["tenant"]),
+        ("room show case@rooms.example.org", &["The Case"]),
+        ("room set case@rooms.example.org", &["\"user_created\": true"]),
+    ] {
+        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
+    }
+    let contacts = server.run_json(&["contact", "list", "zoe@example.org"]);
+    assert_eq!(contacts.as_array().unwrap().len(), 1, "dormant members are no contacts: {contacts}");
+    check_golden_data(server, 4);
+}
+
 pub(crate) fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../store/tests/golden").join(name)
 }

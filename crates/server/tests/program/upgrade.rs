@@ -11,8 +11,8 @@ use stentor_testkit::metrics::values;
 
 use crate::released::{golden, on_data_of};
 
-const PREVIOUS: u8 = 5;
-const NEWEST: u8 = 6;
+const PREVIOUS: u8 = 6;
+const NEWEST: u8 = 7;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
@@ -46,13 +46,14 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     assert_eq!(raises_in_log(&server), 1);
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
-    // Nothing of the levels 2 to 5 waits for `finish`.
+    // Nothing of the levels 2 to 6 waits for `finish`.
     server.ensure_account("new@example.org");
     for command in [
         &ADD_DOMAIN[..],
         &["chat", "list", "new@example.org"],
         &["user", "search", "new"],
         &["chat", "mute", "new@example.org", "bob@example.org"],
+        &["room", "set", "new@rooms.example.org", "--keep-bans"],
     ] {
         server.run_json(command);
     }

@@ -24,6 +24,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sql/0010.sql"),
     include_str!("sql/0011.sql"),
     include_str!("sql/0012.sql"),
+    include_str!("sql/0013.sql"),
 ];
 
 /// The versions of the format levels.

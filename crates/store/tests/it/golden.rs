@@ -16,11 +16,12 @@ use stentor_store::{
 };
 use tokio_postgres::NoTls;
 
-const RELEASES: [&str; 6] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523", "847f005", "49ead88"];
+const RELEASES: [&str; 7] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523", "847f005", "49ead88", "0080e56"];
 
 /// The format level of a release's data, once it has been opened.
 fn level_of(release: &str) -> FormatLevel {
     match release {
+        "0080e56" => FormatLevel::new(6),
         "49ead88" => FormatLevel::new(5),
         "847f005" => FormatLevel::new(4),
         "06ba523" => FormatLevel::new(3),
@@ -76,6 +77,7 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader, level: FormatLev
     }
     let occupied = listed(reader, &everywhere(PreloadReason::Occupants));
     let expected_room = match release {
+        "0080e56" => "case@",
         "49ead88" => "deal@",
         "847f005" => "lab@",
         "06ba523" => "club@",
@@ -215,7 +217,7 @@ fn old_database_is_migrated() {
 #[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
     let server = mongo::MongoTestServer::shared();
-    for release in ["f7c30a5", "06ba523", "847f005", "49ead88"] {
+    for release in ["f7c30a5", "06ba523", "847f005", "49ead88", "0080e56"] {
         let database = server.own_database();
         let router = server.router();
         let commands = unpacked(release, "mongodb.bson");

@@ -15,7 +15,7 @@ use stentor_store::{
 };
 
 const LEVELS: [(FormatLevel, &str); 2] =
-    [(FormatLevel::PREVIOUS, "{\"stentor_export\":6}"), (FormatLevel::NEWEST, "{\"stentor_export\":7}")];
+    [(FormatLevel::PREVIOUS, "{\"stentor_export\":7}"), (FormatLevel::NEWEST, "{\"stentor_export\":8}")];
 
 fn format(engine_fixture: &mut EngineFixture) -> Arc<dyn StoreFormat> {
     engine_fixture.backend().reader().format()

@@ -61,7 +61,7 @@ impl Driver {
     /// Reads an account as the operations do before they add it to a group.
     fn new_member(&self, person: Person) -> NewGroupMember {
         let query_result = self.scenario.read(person.jid(), &NewGroupMember::queries());
-        NewGroupMember::from_account(person.name(), &query_result, self.scenario.hosts().level).unwrap()
+        NewGroupMember::from_account(person.name(), &query_result).unwrap()
     }
 
     pub(super) fn set_group_member(&mut self, person: Person, is_on: bool) {

@@ -6,7 +6,6 @@ use super::{Model, Verdict, toggle};
 use crate::actions::{Address, Affiliation, Class, Rule};
 use crate::cast::{Device, Domain, Person, Room, Token};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::FormatLevel;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Connection {
@@ -126,7 +125,7 @@ impl Model {
 
     /// True if the group puts the two on each other's rosters. It leaves out dormant members.
     pub(super) fn are_group_contacts(&self, one: Person, other: Person) -> bool {
-        let is_dormant = |person| self.level >= FormatLevel::NEWEST && self.account(person).is_locked();
+        let is_dormant = |person| self.account(person).is_locked();
         self.share_group(one, other) && !is_dormant(one) && !is_dormant(other)
     }
 

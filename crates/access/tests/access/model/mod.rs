@@ -32,7 +32,6 @@ use accounts::Account;
 use nodes::NodeState;
 use rooms::RoomState;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::FormatLevel;
 
 /// Where a token was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +101,6 @@ pub(crate) struct Expectation {
 
 #[derive(Clone)]
 pub(crate) struct Model {
-    level: FormatLevel,
     accounts: BTreeMap<Person, Account>,
     rooms: BTreeMap<Room, RoomState>,
     /// The rooms that were destroyed.
@@ -119,9 +117,8 @@ pub(crate) struct Model {
 impl Model {
     /// All accounts exist, with the desk client online, and the phone offline and registered for push. The group has
     /// its room and no members.
-    pub(crate) fn new(level: FormatLevel) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
-            level,
             accounts: Person::ALL.into_iter().map(|person| (person, Account::in_use(person))).collect(),
             rooms: [(Room::Sales, RoomState::of_group())].into(),
             destroyed: BTreeSet::new(),

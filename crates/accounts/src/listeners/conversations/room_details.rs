@@ -3,13 +3,12 @@
 
 use super::ConversationView;
 use crate::user::IqRequest;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::BareJid;
 
 const NS: &str = "urn:stentor:inbox:0";
-/// The property of a client that has requested the list. From format level 6.
+/// The property of a client that has requested the list.
 const INTERESTED: &str = "inbox";
 
 fn details_element(room: &str, details: &RoomDetails) -> Element {
@@ -35,9 +34,7 @@ pub(super) fn add_details(
 impl ConversationView<'_> {
     /// Records that a client has requested the list.
     pub(super) fn record_interest(&mut self, request: &IqRequest<'_>) {
-        if let Some(client) = request.origin.client()
-            && self.hosts().level >= FormatLevel::NEWEST
-        {
+        if let Some(client) = request.origin.client() {
             self.update_client(client, |properties, _| {
                 let is_new = properties.get(INTERESTED).is_none();
                 properties.set(INTERESTED, Some("1"));

@@ -10,7 +10,7 @@ use super::records::ChatRecord;
 use super::refresh::log_rows;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use stentor_engine::{Collection, EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{Collection, EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact, has_own_chat};
@@ -26,7 +26,7 @@ const READ_POSITIONS: Collection = Collection("unsubscribed");
 ///
 /// For the room's own messages, it is the end of the last subscription, or the moment at which an invitation was taken
 /// up. That is stored even if the account has no list yet. For the room's log, it is stored when the chat leaves the
-/// list although the subscription goes on, from format level 6.
+/// list although the subscription goes on.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ReadPosition {
     /// The chat is read up to this entry, and its invitations up to there are not listed.
@@ -110,7 +110,7 @@ impl ConversationView<'_> {
     /// The record that lists a chat without a message. `None` unless it is that of a subscribed room within reach.
     pub(super) fn without_message(&self, chat: ChatRecord) -> Option<ChatRecord> {
         let (room, log) = self.room_log(&chat.with)?;
-        if self.hosts().level < FormatLevel::NEWEST || self.is_blocked(&room.to_jid()) {
+        if self.is_blocked(&room.to_jid()) {
             return None;
         }
         let since = self.all_listeners().subscriptions().get(room.as_str())?.since;
@@ -137,7 +137,7 @@ impl ConversationView<'_> {
 
     /// Stores how far a subscribed room is read, whose chat leaves the list because none of its messages counts now.
     pub(super) fn keep_read_position(&mut self, chat: &ChatRecord) {
-        if chat.read > 0 && self.hosts().level >= FormatLevel::NEWEST {
+        if chat.read > 0 {
             self.out.put(READ_POSITIONS, &*chat.with, stored::encode(&ReadPosition { read: chat.read }));
         }
     }
@@ -240,7 +240,6 @@ impl ConversationView<'_> {
             self.record_change(chat);
         }
         if self.all_listeners().has_records_in(SUBSCRIPTIONS)
-            && self.hosts().level >= FormatLevel::NEWEST
             && let Some(summary) = self.summary.as_mut()
         {
             summary.room_recounts += 1;

@@ -10,10 +10,9 @@ use super::PushView;
 use super::xep_0357_push::PushRegistration;
 use crate::user::Resource;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
 use stentor_xmpp::BareJid;
 
-/// The tag of a registration that has moved to a resource with that tag. From format level 6.
+/// The tag of a registration that has moved to a resource with that tag.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct TagLink {
     pub tag: Box<str>,
@@ -77,9 +76,6 @@ impl PushRegistration {
 impl PushView<'_> {
     /// Moves the registrations with the tag of this resource to it. Its client is awake.
     pub(super) fn follow_tag(&mut self, name: &str) {
-        if self.hosts().level < FormatLevel::NEWEST {
-            return;
-        }
         let following = self.clients.iter().filter(|client| client.follows(name, self.jid(), self.clients()));
         let numbers: Vec<u8> = following.map(|client| client.number).collect();
         if numbers.is_empty() {
@@ -95,7 +91,7 @@ impl PushView<'_> {
 
     /// Gives a backend's new registration its resource: the one that its device had so far, or else the newest with its tag.
     pub(super) fn link_tag(&self, new: &mut PushRegistration) {
-        if self.hosts().level < FormatLevel::NEWEST || !new.is_by_backend(self.jid()) {
+        if !new.is_by_backend(self.jid()) {
             return;
         }
         let device = new.device.as_ref().and_then(|device| device.id());

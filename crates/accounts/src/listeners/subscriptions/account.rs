@@ -5,8 +5,7 @@ use super::overflow::{OVERFLOW_RECORD, SubscriptionOverflow};
 use crate::user::{AccountFact, AccountListener, AccountView, FilterStage, FilterStep, RoomSubscriptions};
 use std::collections::BTreeSet;
 use stentor_engine::{
-    Collection, EntityKey, FormatLevel, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors,
-    StoreQuery,
+    Collection, EntityKey, ForwardOutcome, InjectedBugs, LogId, QueryResult, RoomCursors, StoreQuery,
 };
 use stentor_entity_core::account_model::collection::{STATE, SUBSCRIPTIONS};
 use stentor_entity_core::protocol::subscriptions::{
@@ -339,7 +338,7 @@ impl AccountMucSubView<'_> {
 
     /// Stores a new or changed subscription. One that still has messages to deliver keeps its position.
     fn store_subscription(&mut self, room: BareJid, mut new: RoomSubscription, stanza: &Stanza) {
-        new.since = (self.hosts().level >= FormatLevel::NEWEST).then_some(self.now.unix);
+        new.since = Some(self.now.unix);
         match self.all.get(room.as_str()).cloned() {
             Some(old) => self.continue_subscription(old, &mut new),
             None => self.place_new(room.as_str()),

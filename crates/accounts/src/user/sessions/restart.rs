@@ -6,8 +6,7 @@ use crate::user::User;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, FormatLevel, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId,
-    StreamManagementSnapshot,
+    Effects, LogId, Now, OutboundCopy, ResourceSnapshot, StoredRecord, StreamId, StreamManagementSnapshot,
 };
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::state::stored;
@@ -49,7 +48,7 @@ impl User {
         for index in 0..self.resources.len() {
             self.persist_handled(now, index, effects);
             let Some((stream, record)) =
-                self.resources.get(index).and_then(|r| suspended(now, r, self.hosts.level))
+                self.resources.get(index).and_then(|resource| suspended(now, resource))
             else {
                 continue;
             };
@@ -122,7 +121,7 @@ impl User {
 }
 
 /// `None` if the stream cannot be resumed.
-fn suspended(now: Now, resource: &Resource, level: FormatLevel) -> Option<(StreamId, SuspendedStream)> {
+fn suspended(now: Now, resource: &Resource) -> Option<(StreamId, SuspendedStream)> {
     let ResourceSnapshot { since, presence, is_interested, directed, management, log_position, properties } =
         resource.snapshot();
     let StreamManagementSnapshot { stream, max, unmanaged, .. } =
@@ -130,7 +129,6 @@ fn suspended(now: Now, resource: &Resource, level: FormatLevel) -> Option<(Strea
     let queue = &resource.management.as_ref()?.queue;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let copies = queue.iter().map(super::unacknowledged::UnackedStanza::copy);
-    let unread = if level >= FormatLevel::NEWEST { &resource.unread[..] } else { &[] };
     let suspended = SuspendedStream {
         v: 1,
         at: now.unix,
@@ -146,7 +144,7 @@ fn suspended(now: Now, resource: &Resource, level: FormatLevel) -> Option<(Strea
         switches: properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
         acknowledged: queue.acknowledged().0,
         unacknowledged: copies.map(|copy| (text(&copy.stanza), copy.entry.map(|id| id.0))).collect(),
-        unread: unread.iter().map(|id| id.0).collect(),
+        unread: resource.unread.iter().map(|id| id.0).collect(),
     };
     Some((stream, suspended))
 }

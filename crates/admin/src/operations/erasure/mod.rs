@@ -7,7 +7,7 @@ mod accounts;
 mod nodes;
 mod rooms;
 
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
@@ -42,10 +42,6 @@ pub(super) async fn remove_room_messages(
 
 /// Checks that this member can [erase](erase_everywhere) an account, before the account is removed.
 pub(super) fn check_erasable(context: &AdminContext, account: &BareJid) -> OperationResult<()> {
-    let level = context.administration.level();
-    level
-        .require(FormatLevel::NEWEST, "erasing a person everywhere")
-        .map_err(ControlError::not_configured)?;
     context.require_served(account.domain())?;
     // Without this setting, the member that records the removal deletes the files.
     if context.hosts().get(account.domain()).is_some_and(|host| host.uploads.keep_after_deletion) {

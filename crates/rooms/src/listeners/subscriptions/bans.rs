@@ -4,7 +4,6 @@
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::MemberDelivery;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::SubscriptionGap;
 use stentor_xmpp::BareJid;
@@ -18,16 +17,14 @@ impl RoomMucSubView<'_> {
         {
             return;
         }
-        // An account on the previous release would deliver the messages of a pause.
-        let can_pause = self.hosts().level >= FormatLevel::NEWEST;
         match delivery.subscriber() {
-            Some(subscriber) if can_pause => {
+            Some(subscriber) => {
                 let nick = subscriber.nick.clone();
                 let last = self.last_message();
                 self.transition(user, |delivery| delivery.ban(last));
                 self.publish_subscriber("unsubscribe", &nick);
             }
-            _ => self.interrupt(vec![user.clone()], SubscriptionObstacle::Banned),
+            None => self.interrupt(vec![user.clone()], SubscriptionObstacle::Banned),
         }
     }
 

@@ -126,7 +126,7 @@ impl RoomMucSubView<'_> {
             log,
             gaps: Vec::new(),
             undecided_after: None,
-            details: self.details(),
+            details: Some(self.config().into()),
             since: None,
         })
     }

@@ -2,7 +2,7 @@
 //! so a page of their chats reads nothing more for it.
 
 use super::room::{DETAILS_TIMER, RoomMucSubView};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::subscriptions::RoomDetails;
 
@@ -10,14 +10,8 @@ use stentor_entity_core::protocol::subscriptions::RoomDetails;
 const RETRY_DELAY: u64 = 5_000;
 
 impl RoomMucSubView<'_> {
-    /// The details for a subscription. An account on the previous release would not keep them up to date.
-    pub(super) fn details(&self) -> Option<RoomDetails> {
-        (self.hosts().level >= FormatLevel::NEWEST).then(|| self.config().into())
-    }
-
     /// Sends the current details to each subscriber's account. While the outbox is full, all changes wait as one.
     pub(super) fn send_details(&mut self) {
-        let Some(details) = self.details() else { return };
         let must_wait = self.delivery().outbox_entries().nth(self.hosts().limits.outbox_max).is_some();
         if must_wait != self.progress.has_unsent_details {
             self.progress.has_unsent_details = must_wait;
@@ -30,6 +24,7 @@ impl RoomMucSubView<'_> {
             self.out.stay_loaded_for(DETAILS_TIMER);
             return;
         }
+        let details = RoomDetails::from(self.config());
         let room = self.jid().clone();
         let subscribers = self.members().subscribed().into_iter();
         self.post(subscribers.map(|user| (EntityKey::User(user.clone()), details.to_message(&room, &user))));

@@ -4,7 +4,7 @@
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::{AccessKind, MemberDelivery, RoomLifecycle, WaitingMember};
-use stentor_engine::{FormatLevel, LogId};
+use stentor_engine::LogId;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::PendingMember;
@@ -184,9 +184,7 @@ impl RoomMucSubView<'_> {
 
     /// Stores that a person's app shows the subscription as the field of the registration form.
     pub(super) fn mark_in_form(&mut self, user: &BareJid) {
-        if self.hosts().level >= FormatLevel::NEWEST {
-            self.transition(user, MemberDelivery::show_in_form);
-        }
+        self.transition(user, MemberDelivery::show_in_form);
     }
 
     /// A member gets the reserved nickname, or else the name of the account.

@@ -62,7 +62,7 @@ pub(super) struct MucSubProgress {
     /// The last message before those scripts, until they have admitted all subscribers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked_after: Option<u64>,
-    /// True if the accounts have yet to be sent a change of the room's details. From format level 6.
+    /// True if the accounts have yet to be sent a change of the room's details.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unsent_details: bool,
 }

@@ -10,8 +10,8 @@ use crate::room::{MemberTable, Room, RoomFact, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{
-    CommandReply, Effects, EntityCommand, FormatLevel, LOG, LogId, LogRow, Now, QueryResult, StoreQuery,
-    StoreWrite, StoredRecord,
+    CommandReply, Effects, EntityCommand, LOG, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite,
+    StoredRecord,
 };
 use stentor_entity_core::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
@@ -165,7 +165,7 @@ impl Room {
     pub(crate) fn create(&mut self, now: Now, creator: RoomCreator<'_>, effects: &mut Effects) {
         self.discard_import(now, effects);
         let (owner, is_user_created) = match creator {
-            RoomCreator::User(user) => (Some(user), self.hosts.level >= FormatLevel::NEWEST),
+            RoomCreator::User(user) => (Some(user), true),
             RoomCreator::Operator { owner } => (owner, false),
         };
         self.is_user_created = is_user_created;

@@ -19,7 +19,7 @@ pub(crate) enum MemberDelivery {
     Unchecked(RoomSubscriber, LogId),
     /// The subscription gives no access until the scripts admit the person again.
     Suspended(RoomSubscriber, LogId),
-    /// The account is banned from the server. It will not get the messages of that time. From format level 6.
+    /// The account is banned from the server. It will not get the messages of that time.
     Banned(RoomSubscriber, LogId),
 }
 

@@ -8,7 +8,7 @@ use super::xep_0317_hats as hats;
 use super::xep_0421_occupant_ids::stamp;
 use crate::room::Room;
 use crate::room::lifecycle::RoomCreator;
-use stentor_engine::{Effects, FormatLevel, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::protocol::scripts::LoginClaims;
 use stentor_entity_core::protocol::{InternalElement, is_internal};
@@ -203,7 +203,7 @@ impl Room {
                     id: request.id(),
                     joining_client: Some(&client),
                     history_after: Some(history.after),
-                    continues: history.is_empty() && self.hosts.level >= FormatLevel::NEWEST,
+                    continues: history.is_empty(),
                     ..PresenceDetails::default()
                 };
                 self.send_self_presence_to(

@@ -3,7 +3,7 @@
 use super::{NoticeStyle, RoomActor};
 use crate::room::{Room, RoomFact};
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::rooms::RoomMembershipNotice;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
@@ -55,7 +55,7 @@ impl Room {
 
     /// True if this event sends no notices, so that accounts have to withdraw those that it outdates.
     fn reports_silent_changes(&self) -> bool {
-        self.notice_style() == NoticeStyle::Silent && self.hosts.level >= FormatLevel::NEWEST
+        self.notice_style() == NoticeStyle::Silent
     }
 
     /// True if something is stored about this person.

@@ -4,7 +4,7 @@ use super::groups::restricted::restricts;
 use super::groups::{
     ANNA, BERT, CARL, ROOM, edits, exchange, members, operator_request, people, put, roster, sets,
 };
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult};
+use stentor_engine::{EntityCommand, EntityKey, QueryResult};
 use stentor_entity_core::groups::{self, GroupEdit, MemberState, restricting_groups, restriction_query};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RestoreAccount, TrashAccount};
@@ -87,14 +87,15 @@ fn dormant_members_neither_count_nor_hear_of_other_members() {
 
 #[test]
 fn account_that_was_disabled_before_the_upgrade_becomes_dormant_when_it_is_asked() {
-    let mut scenario = Scenario::new();
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.come_online(&[ANNA, BERT]);
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", false, &[ANNA, BERT]);
-    leaves(&mut scenario, BERT, MemberState::Disabled);
+    scenario.closes(BERT);
+    // Below format level 6, an account did not report this to its groups.
+    scenario.stores(BERT, ("state", "disabled"), r#"{"v":1,"since":1,"reason":null}"#);
+    scenario.restarts();
+    scenario.connects(ANNA);
     assert_eq!(roster(&mut scenario, ANNA), ["bert both SALES"]);
 
-    scenario.hosts_mut().level = FormatLevel::NEWEST;
     scenario.restarts();
     edits(&mut scenario, "sales", GroupEdit::Refresh(vec!["bert".to_owned(), "carl".to_owned()]));
     scenario.connects(ANNA);

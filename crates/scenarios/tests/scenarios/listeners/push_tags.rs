@@ -2,7 +2,7 @@
 //! device.
 
 use super::push_apps::{new_scenario, shown, writes};
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DeviceList, DeviceLogin, ListDevices, RemoveDevice};
 use stentor_entity_core::protocol::push::RegisterPushDevice;
@@ -242,21 +242,6 @@ fn registration_of_an_app_itself_does_not_follow_a_tag() {
     let mut scenario = new_scenario(true);
     logs_in(&mut scenario, "a");
     assert_eq!(notifications(&mut scenario, &["a"]), 1);
-}
-
-#[test]
-fn registration_moves_only_after_the_upgrade() {
-    let mut scenario = start();
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.reloads(ALICE);
-    registers(&mut scenario, "token");
-    logs_in(&mut scenario, "a");
-    assert_eq!(notifications(&mut scenario, &["a"]), 1);
-    scenario.closes(&address("a"));
-    scenario.hosts_mut().level = FormatLevel::NEWEST;
-    scenario.reloads(ALICE);
-    logs_in(&mut scenario, "a");
-    assert_eq!(notifications(&mut scenario, &["a"]), 0);
 }
 
 #[test]

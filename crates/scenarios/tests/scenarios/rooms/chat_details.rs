@@ -3,11 +3,12 @@
 use super::declarations::{ALICE, CAROL, chat, declaration, declares};
 use super::subscribers::between;
 use super::{A, C, R, says};
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{ChatSummary, ListChats, ListChatsResponse};
 use stentor_entity_core::protocol::declarations::RoomDeclaration;
-use stentor_entity_core::protocol::subscriptions::RoomDetails;
+use stentor_entity_core::protocol::subscriptions::{RoomDetails, SUBSCRIPTION_PREFIX};
 use stentor_scenarios::{Scenario, key};
 
 const INBOX: &str = "<iq type='get' id='l'><inbox xmlns='urn:xmpp:inbox:1'/></iq>";
@@ -141,15 +142,20 @@ fn change_reaches_a_subscription_that_is_not_loaded() {
 #[test]
 fn subscription_from_before_the_upgrade_has_its_details() {
     let mut scenario = Scenario::archiving();
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
     scenario.come_online(&[A, C]);
     declares(&mut scenario, R, &declaration(&[ALICE, CAROL], &[("roomname", "Ticket")]));
-    assert!(chats_of_carol(&mut scenario).is_empty());
     scenario.sends(A, &says("hi"));
     sets(&mut scenario, &[("readonly", "1")]);
+    // Format level 6 has added the last fields of the record, `details` and `since`.
+    let name = format!("{SUBSCRIPTION_PREFIX}{R}");
+    let query = StoreQuery::Record { collection: STATE, key: name.as_str().into() };
+    let [QueryResult::Record(Some(record))] = &scenario.read(CAROL, &[query])[..] else {
+        panic!("no record")
+    };
+    let (older_fields, _) = str::from_utf8(&record.value).unwrap().split_once(r#","details":"#).unwrap();
+    scenario.stores(CAROL, (STATE.0, &name), &format!("{older_fields}}}"));
+    scenario.restarts();
     assert_eq!(chats_of_carol(&mut scenario)[0].room, details("Ticket", true));
-    scenario.hosts_mut().level = FormatLevel::NEWEST;
-    scenario.reconfigures();
     sets(&mut scenario, &[("readonly", "0")]);
     assert_eq!(chats_of_carol(&mut scenario)[0].room, details("Ticket", false));
 }

@@ -3,7 +3,7 @@
 use super::subscribers::{between, logs_in, texts};
 use super::{A, C, R, join, says};
 use serde_json::Value;
-use stentor_engine::{CommandReply, EntityCommand, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entity_core::protocol::InternalElement;
@@ -291,22 +291,29 @@ fn repetition_asks_the_script_again_about_a_waiting_member() {
 
 #[test]
 fn member_is_subscribed_again_after_an_unban() {
-    check_unban(FormatLevel::NEWEST);
-    check_unban(FormatLevel::PREVIOUS);
+    check_unban(true);
+    check_unban(false);
 }
 
-fn check_unban(level: FormatLevel) {
+/// A ban leaves a member who is not subscribed yet in the state that every banned member had below format level 6.
+fn check_unban(is_subscribed: bool) {
     let mut scenario = Scenario::archiving();
-    scenario.hosts_mut().level = level;
     scenario.come_online(&[A]);
     declares(&mut scenario, R, &declaration(&[ALICE], &[]));
     scenario.account(CAROL);
+    if !is_subscribed {
+        scenario.installs_script(ScriptHook::RoomEnter, |_| Err("the service is down".to_owned()));
+    }
     adds_carol(&mut scenario);
+    assert_eq!(state_of_carol(&mut scenario) == SubscriptionState::Subscribed, is_subscribed);
     scenario.command(CAROL, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
     let purge =
         PurgeCommand { sender: CAROL.to_owned(), since: 0, before: None, retractions: 0, is_dry: false };
     scenario.admin_command::<PurgeResult>(R, AdminCommand::Purge(purge));
     assert_eq!(state_of_carol(&mut scenario), SubscriptionState::Waiting(SubscriptionObstacle::Banned));
+    if !is_subscribed {
+        scenario.installs_script(ScriptHook::RoomEnter, |_| Ok(Value::Null));
+    }
     scenario.sends(A, &says("meanwhile"));
     scenario.command(CAROL, EntityCommand::Request(EnableAccount {}.to_iq()));
     scenario.sends(A, &says("back"));

@@ -3,13 +3,13 @@
 use super::declarations::{ALICE, CAROL, archive_of_room, declaration, describe, request};
 use super::subscribers::{self, texts};
 use super::{A, B, C, R, administers, configures, join, says};
-use stentor_engine::FormatLevel;
+use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     RoomDeclaration, RoomDeclared, SubscriptionState, UserRoomPolicy,
 };
 use stentor_entity_core::room_model::RoomAffiliation;
-use stentor_scenarios::Scenario;
+use stentor_scenarios::{Scenario, bare};
 
 const BOB: &str = "bob@b.example";
 const DAVE: &str = "dave@a.example/x";
@@ -113,9 +113,15 @@ fn named_creator_stays_a_member_and_keeps_the_early_message() {
 
 #[test]
 fn room_from_before_the_upgrade_is_only_known_to_be_open() {
-    let mut scenario = Scenario::archiving();
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.come_online(&[B]);
+    let mut scenario = online();
     scenario.sends(B, &join("bob"));
+    configures(&mut scenario, B, &[]);
+    scenario.rewrites_records(&EntityKey::Room(bare(R)), "room", |_, value| {
+        if let Some(record) = value.as_object_mut() {
+            record.remove("is_user_created");
+        }
+        true
+    });
+    scenario.room_dies(R);
     assert_eq!(sets(&mut scenario, &ticket(UserRoomPolicy::Keep)), Some((false, true)));
 }

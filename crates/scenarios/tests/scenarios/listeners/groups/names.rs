@@ -1,7 +1,6 @@
 //! The names under which the members of a group see each other.
 
 use super::*;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::profile::{NICK_NODE, naming_commands};
 
 fn renames(scenario: &mut Scenario, client: &str, name: &str) {
@@ -43,16 +42,29 @@ fn private_nickname_is_not_shown() {
     assert_eq!(roster(&mut scenario, ANNA), ["bert both SALES"]);
 }
 
+/// Gives the record of Bert's groups another key, and the fields of format level 5.
+fn moves_groups_record(scenario: &mut Scenario, from: &str, to: &str) {
+    scenario.rewrites_records(&key(BERT), "state", |key, value| {
+        if key == from {
+            to.clone_into(key);
+            value.as_object_mut().unwrap().remove("is_name_reported");
+        }
+        true
+    });
+    scenario.restarts();
+}
+
 #[test]
 fn member_of_an_older_group_gets_a_name_at_the_first_login_after_the_upgrade() {
-    let mut scenario = Scenario::new();
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.come_online(&[ANNA, BERT]);
-    renames(&mut scenario, BERT, "Bert");
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    // Below format level 6, a group did not learn of a name. So Bert's groups are set aside while he gets one.
+    moves_groups_record(&mut scenario, groups::ACCOUNT_RECORD, "aside");
+    renames(&mut scenario, BERT, "Bert");
+    moves_groups_record(&mut scenario, "aside", groups::ACCOUNT_RECORD);
+    scenario.connects(ANNA);
     assert_eq!(roster(&mut scenario, ANNA), ["bert both SALES"]);
 
-    scenario.hosts_mut().level = FormatLevel::NEWEST;
     scenario.restarts();
     for client in [ANNA, BERT] {
         scenario.connects(client);

@@ -1,0 +1,1 @@
+-- Version 13, format level 7. The tables do not change.
