@@ -9,33 +9,43 @@ use super::rooms::room_for_chat;
 use crate::user::AccountFact;
 use stentor_engine::LogId;
 use stentor_entity_core::stanza::message_kind::read_marker_id;
-use stentor_xmpp::{Jid, ns};
+use stentor_entity_core::stanza::notification_filter::message_notification_kind;
+use stentor_xmpp::{Jid, Stanza, ns};
+
+fn is_reply(message: &Stanza) -> bool {
+    message_notification_kind(message).is_some()
+}
 
 impl ConversationView<'_> {
     fn replays_read(&self) -> bool {
         self.hosts().get(self.jid().domain()).is_none_or(|host| host.replays_read)
     }
 
-    /// Sees to it that markers are counted before the next login.
+    /// Sees to it that markers and replies are counted before the next login. A reply that is counted late may be gone by
+    /// then, and the messages before it would be unread again.
     pub(super) fn track_reading(&mut self, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Sent { message, .. }
-                if !self.replays_read() && read_marker_id(message).is_some() =>
+                if !self.replays_read() && (is_reply(message) || read_marker_id(message).is_some()) =>
             {
                 self.start_list()
             }
             AccountFact::ItemPublished { node: ns::DISPLAYED, .. } if !self.replays_read() => {
                 self.start_list()
             }
-            AccountFact::ClientDetached { .. } if !self.replays_read() && self.has_uncounted_markers() => {
+            AccountFact::ClientDetached { .. } if !self.replays_read() && self.is_list_behind() => {
                 self.refresh_now(None)
             }
             _ => {}
         }
     }
 
-    fn has_uncounted_markers(&self) -> bool {
-        self.summary.as_ref().is_some_and(|summary| !summary.marks.is_empty())
+    fn is_list_behind(&self) -> bool {
+        self.summary.as_ref().is_some_and(|summary| {
+            !summary.marks.is_empty()
+                || !summary.changed.is_empty()
+                || summary.cursor < self.delivery().tail().0
+        })
     }
 
     /// The oldest entry of a chat's log that a marker could keep from the next login.
