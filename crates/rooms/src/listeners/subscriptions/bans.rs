@@ -36,8 +36,7 @@ impl RoomMucSubView<'_> {
         let Some(mut subscription) = self.subscription_since(last, user) else { return };
         subscription.gaps.push(SubscriptionGap { after: after.0, last: last.0, is_pause: true });
         self.post_subscription(user, &subscription, None, ChangeNotice::None);
-        let sent = self.delivery().tail();
-        self.unconfirmed_ends.insert(user.clone(), sent);
+        self.add_unconfirmed_end(user.clone());
         self.publish_subscriber("subscribe", &subscriber.nick);
     }
 }

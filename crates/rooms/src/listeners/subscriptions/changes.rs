@@ -166,10 +166,6 @@ impl RoomMucSubView<'_> {
                 ended.push((self.transition(&user, MemberDelivery::unsubscribe), user));
             }
         }
-        if ended.is_empty() {
-            return;
-        }
-        let mut ends = self.take_unconfirmed_ends();
         for (before, user) in ended {
             let Some(subscriber) = before.subscriber() else { continue };
             let last_readable = before.held_after().unwrap_or(self.last_message());
@@ -192,9 +188,8 @@ impl RoomMucSubView<'_> {
                 message.push(&SubscriptionActor { jid: actor.clone() }.to_element());
             }
             self.post([(EntityKey::User(user.clone()), message)]);
-            ends.insert(user, self.delivery().tail());
+            self.add_unconfirmed_end(user);
         }
-        self.unconfirmed_ends = ends;
     }
 
     /// Ends all subscriptions.

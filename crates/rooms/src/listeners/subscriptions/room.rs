@@ -273,8 +273,18 @@ impl RoomMucSubView<'_> {
         }
     }
 
+    /// Records that the last entry of the outbox ends or pauses this account's subscription.
+    pub(super) fn add_unconfirmed_end(&mut self, user: BareJid) {
+        // Only at these sizes, so that removing all members takes linear time.
+        if self.unconfirmed_ends.len().is_power_of_two() {
+            self.unconfirmed_ends = self.take_unconfirmed_ends();
+        }
+        let id = self.delivery().tail();
+        self.unconfirmed_ends.insert(user, id);
+    }
+
     /// Removes [`RoomMucSub::unconfirmed_ends`], and returns those that are still unconfirmed.
-    pub(super) fn take_unconfirmed_ends(&mut self) -> BTreeMap<BareJid, LogId> {
+    fn take_unconfirmed_ends(&mut self) -> BTreeMap<BareJid, LogId> {
         let mut ends = std::mem::take(&mut self.unconfirmed_ends);
         ends.retain(|_, id| self.delivery().outbox_entry(*id).is_some());
         ends
@@ -350,13 +360,16 @@ impl RoomMucSubView<'_> {
 
     /// Notifies the subscribers that one has subscribed or unsubscribed.
     pub(super) fn publish_subscriber(&mut self, change: &str, nick: &str) {
+        if !self.members().has_member_watchers() {
+            return;
+        }
         let element = || Some(ElementBuilder::new(change, ns::MUCSUB).attr("nick", nick).build());
         self.publish(MucSubNode::Subscribers, element, |_| true);
     }
 
     fn publish_affiliation(&mut self, user: &BareJid, before: RoomAffiliation) {
         let affiliation = self.members().accepted(user);
-        if before == affiliation || !self.members().has_subscribers() {
+        if before == affiliation || !self.members().has_member_watchers() {
             return;
         }
         let ranks = [RoomAffiliation::Owner, RoomAffiliation::Admin].into_iter();

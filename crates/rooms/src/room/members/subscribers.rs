@@ -44,6 +44,12 @@ impl MemberTable {
         self.counts.subscribed > 0
     }
 
+    /// True if a subscriber gets the changes of affiliations or of subscribers. Otherwise, such a change need not walk
+    /// the members.
+    pub(crate) fn has_member_watchers(&self) -> bool {
+        self.counts.watching_members > 0
+    }
+
     /// True if the room has subscribers, or members who wait for a subscription.
     pub(crate) fn has_deliveries(&self) -> bool {
         self.has_subscribers() || self.counts.waiting > 0

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use stentor_engine::{Effects, StoredRecord};
 use stentor_entity_core::room_model::collection::AFFILIATIONS;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
+use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{BareJid, nickname_comparison_key};
 
@@ -33,6 +34,8 @@ impl RoomMember {
 pub(super) struct MemberCounts {
     pub affiliated: usize,
     pub subscribed: usize,
+    /// Subscribers who get the changes of affiliations or of subscribers.
+    pub watching_members: usize,
     pub waiting: usize,
     pub awaiting_scripts: usize,
 }
@@ -40,8 +43,11 @@ pub(super) struct MemberCounts {
 impl MemberCounts {
     /// The counts to which a member belongs.
     fn including(&mut self, member: &RoomMember) -> impl Iterator<Item = &mut usize> {
+        let nodes = member.delivery.subscriber().map_or(0, |subscriber| subscriber.nodes);
+        let is_watching = MucSubNode::Affiliations.is_in(nodes) || MucSubNode::Subscribers.is_in(nodes);
         let counts = [
             member.affiliation.is_some().then_some(&mut self.affiliated),
+            is_watching.then_some(&mut self.watching_members),
             member.delivery.subscriber().is_some().then_some(&mut self.subscribed),
             member.delivery.waiting().is_some().then_some(&mut self.waiting),
             member.delivery.awaits_scripts().then_some(&mut self.awaiting_scripts),
