@@ -87,6 +87,8 @@ pub struct StoreConfig {
     pub lanes: u64,
     /// The interval for group commits under steady load. `None` batches writes only while commits queue up.
     pub gather_milliseconds: Option<u64>,
+    /// True if an idle single server leaves the database alone.
+    pub allow_sleep: bool,
     /// The PEM file with the CAs to trust for the database's certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The size of the connection pool for logins and other short reads. Zero derives the size from the number of CPU
@@ -108,6 +110,7 @@ impl Default for StoreConfig {
             tls: StoreTls::default(),
             lanes: 4,
             gather_milliseconds: None,
+            allow_sleep: false,
             authority: None,
             readers: 0,
         }
@@ -180,6 +183,10 @@ impl ConfigSection for StoreConfig {
             ),
         ),
         restart(
+            "allow_sleep",
+            &FieldBinding(|config: &mut Self| &mut config.allow_sleep, super::rule::BoolRule),
+        ),
+        restart(
             "gather_milliseconds",
             &FieldBinding(
                 |config: &mut Self| &mut config.gather_milliseconds,
@@ -219,8 +226,14 @@ pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigRead
             &allowed,
         );
     }
+    if store.allow_sleep && config.cluster.is_some() {
+        let message = "is true, but the members of a cluster renew their leases all the time";
+        reader.report_at(root, &["store", "allow_sleep"], message, "false");
+    }
     check_tls(store, root, reader);
-    for key in ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"] {
+    for key in
+        ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds", "allow_sleep"]
+    {
         if !is_shared && root.node(&["store", key]).is_some() {
             let what = format!("has no effect with the engine {engine:?}");
             reader.report_at(root, &["store", key], &what, SHARED_ENGINES);

@@ -132,7 +132,16 @@ fn written(example: &str) -> Vec<String> {
 #[test]
 fn the_examples_have_every_setting() {
     let of_member = written(MEMBER);
-    let of_shared = ["url", "password_file", "tls", "authority", "readers", "lanes", "gather_milliseconds"];
+    let of_shared = [
+        "url",
+        "password_file",
+        "tls",
+        "authority",
+        "readers",
+        "lanes",
+        "gather_milliseconds",
+        "allow_sleep",
+    ];
     let only_of_members = |name: &String| {
         name.starts_with("cluster.")
             || name.strip_prefix("store.").is_some_and(|key| of_shared.contains(&key))

@@ -47,5 +47,5 @@ pub mod webhooks;
 
 pub use context::JobContext;
 pub use error::{ControlError, ControlErrorKind, ControlResult, without_final_period};
-pub use expiry_time::ExpiryTimeKeeper;
+pub use expiry_time::{ExpiryTimeKeeper, StoreSharing};
 pub use job::{JobStatus, JobStatuses};

@@ -24,6 +24,9 @@ pub(crate) const GROUP_ADDITION_BATCH_SIZE: usize = 1_000;
 pub(crate) const GROUP_HEALTH_DOMAINS_MAX: usize = 100;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
+/// The least time between two writes of the time for expiry to a database that may sleep.
+pub(crate) const EXPIRY_TIME_SLEEP: Duration = Duration::from_secs(24 * 3_600);
+
 
 /// How often each member advances its time for expiry, and reads the stored one.
 pub(crate) const EXPIRY_TIME_INTERVAL: Duration = Duration::from_secs(15);

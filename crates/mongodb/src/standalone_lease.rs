@@ -34,6 +34,11 @@ impl StandaloneLease for MongoStore {
         self.update_lease(false, &doc! { "$set": { COUNTER: 0_i64 } })
     }
 
+    fn create_permanent_lease(&mut self) -> Result<(), StoreError> {
+        self.create_lease()?;
+        self.update_lease(true, &doc! { "$set": { COUNTER: StandaloneLeaseState::PERMANENT_COUNTER } })
+    }
+
     fn renew_lease(&mut self) -> Result<Option<String>, StoreError> {
         self.call_for_lease(|connection| {
             let command = doc! {
@@ -53,7 +58,7 @@ impl StandaloneLease for MongoStore {
             let found =
                 cluster::fields(connection, doc! { LEASE: 1 }, ReadIsolation::Confirmed, COMMAND_TIMEOUT)?;
             Ok(match found.ok_or_else(cluster::missing_document_error)?.get_document(LEASE) {
-                Ok(lease) => StandaloneLeaseState::Counter(lease.get_i64("counter")?),
+                Ok(lease) => StandaloneLeaseState::from_counter(lease.get_i64("counter")?),
                 Err(_) => StandaloneLeaseState::Absent,
             })
         })

@@ -19,6 +19,7 @@ use stentor_jobs::domains::{CatalogSync, LocalMembership};
 use stentor_jobs::providers::{ProviderRegistry, ProviderTable};
 use stentor_jobs::push::{PushAppTable, PushApps};
 use stentor_jobs::webhooks::{WebhookDispatcher, WebhookEndpoints};
+use stentor_jobs::{ExpiryTimeKeeper, StoreSharing};
 use stentor_net::{AddressLimiter, PortListener, SessionServices};
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{ClusterMembership, Runtime, RuntimeCounter, StoreCredentials};
@@ -105,7 +106,11 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
                 .unwrap_or(0),
         ),
         block_lists: Arc::default(),
-        expiry_time_keeper: Arc::default(),
+        expiry_time_keeper: Arc::new(ExpiryTimeKeeper::new(match &config.cluster {
+            Some(_) => StoreSharing::Cluster,
+            None if config.store.allow_sleep => StoreSharing::Sleeping,
+            None => StoreSharing::SingleServer,
+        })),
         comparison: Arc::default(),
         job_statuses: Arc::default(),
         administration,

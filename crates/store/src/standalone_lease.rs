@@ -3,6 +3,9 @@
 //! A member that joins fences a single server. That is right if the server has become this member, and wrong if it
 //! still runs and the member is a leftover of a former cluster. The two cases look the same in the database, except for
 //! this lease. It only prevents that mistake: no write depends on it, and servers of 0.3.0 ignore it.
+//!
+//! A server that lets its database sleep has a permanent lease instead. A lock would not do, since such a database ends
+//! all connections.
 
 use crate::backend::StoreError;
 use crate::limits::{STANDALONE_LEASE_READINGS, STANDALONE_LEASE_RENEWALS_MIN};
@@ -14,12 +17,27 @@ pub enum StandaloneLeaseState {
     Absent,
     /// A number that changes with each renewal.
     Counter(i64),
+    /// The lease needs no renewal.
+    Permanent,
+}
+
+impl StandaloneLeaseState {
+    /// The stored counter of a permanent lease. The next renewal makes it an ordinary one.
+    pub const PERMANENT_COUNTER: i64 = -1;
+
+    /// The state of a lease with this stored counter.
+    pub fn from_counter(counter: i64) -> Self {
+        if counter == Self::PERMANENT_COUNTER { Self::Permanent } else { Self::Counter(counter) }
+    }
 }
 
 /// A database that keeps the lease of a single server. All calls block, and fail if the database does.
 pub trait StandaloneLease: Send {
-    /// Creates the lease, unless it exists.
+    /// Creates a lease that has to be renewed, unless one exists.
     fn create_lease(&mut self) -> Result<(), StoreError>;
+
+    /// Creates a permanent lease, in place of any other.
+    fn create_permanent_lease(&mut self) -> Result<(), StoreError>;
 
     /// Renews the lease, unless it was removed or a member has joined. Returns the name of a member that was refused
     /// since the last renewal.
@@ -39,7 +57,7 @@ pub trait StandaloneLease: Send {
 /// [`STANDALONE_LEASE_INTERVAL`](crate::limits::STANDALONE_LEASE_INTERVAL). Readings are counted instead of seconds, so
 /// an outage of the database does not make a server look stopped.
 ///
-/// Returns false if the server runs. Its next renewal then tells it the member's name.
+/// Returns false if the server runs, or if its lease is permanent. Its next renewal then tells it the member's name.
 ///
 /// # Errors
 /// The database failed.
@@ -52,6 +70,9 @@ pub fn remove_stopped_standalone(
     let mut unchanged = 0;
     let mut renewals = 0;
     while last != StandaloneLeaseState::Absent {
+        if last == StandaloneLeaseState::Permanent {
+            return Ok(false);
+        }
         if renewals >= STANDALONE_LEASE_RENEWALS_MIN {
             return lease.record_refusal(member).map(|()| false);
         }

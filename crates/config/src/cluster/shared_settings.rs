@@ -77,7 +77,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
     section(
         "store",
         "",
-        "engine path cache_bytes url password_file tls authority readers lanes gather_milliseconds",
+        "engine path cache_bytes url password_file tls authority readers lanes gather_milliseconds allow_sleep",
     ),
     // A member makes no scheduled backups.
     section("backups", "", "folder interval_hours hour_utc keep_count reserve_bytes"),

@@ -12,7 +12,7 @@ use stentor_entity_core::registry::RegistryRequest;
 use stentor_store::EXPIRY_TIME_RECORD;
 
 use crate::health::{AlertSubject, HealthCheck, HealthScope};
-use crate::limits::{CLOCK_LEAP_MAX, EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD};
+use crate::limits::{CLOCK_LEAP_MAX, EXPIRY_TIME_INTERVAL, EXPIRY_TIME_LEAD, EXPIRY_TIME_SLEEP};
 use crate::{ControlError, ControlResult, JobContext};
 use clock::{ClockVerdict, ExpiryClock, ExpiryTimeRecord};
 
@@ -43,11 +43,31 @@ fn clock_problem(clock: Option<ExpiryClock>) -> Option<String> {
     has_gone_back.then(|| format!("The clock has gone back from {from} to {to}. {ADVICE}"))
 }
 
+/// Who else uses the store, which decides how often the record is read and written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StoreSharing {
+    /// Other members change the record.
+    #[default]
+    Cluster,
+    /// Only this server does.
+    SingleServer,
+    /// Only this server does, and the database may sleep while the server is idle.
+    Sleeping,
+}
+
 /// The state of a member's time for expiry.
 #[derive(Default)]
 pub struct ExpiryTimeKeeper {
+    sharing: StoreSharing,
     /// The clock, and when it was last advanced. `None` until a time is known.
     state: Mutex<Option<(ExpiryClock, Instant)>>,
+}
+
+impl ExpiryTimeKeeper {
+    /// A keeper that knows no time yet.
+    pub fn new(sharing: StoreSharing) -> Self {
+        Self { sharing, state: Mutex::default() }
+    }
 }
 
 fn wall_clock() -> Option<u64> {
@@ -92,15 +112,25 @@ impl JobContext {
 
     /// Advances the time for expiry, and keeps its record current. A failing store has an alert of its own.
     pub(crate) async fn keep_expiry_time(&self) {
+        let sharing = self.expiry_time_keeper.sharing;
+        let mut stored_at = None::<Instant>;
         loop {
-            if let Some(record) =
-                self.update_expiry_clock(|_, _| {}).and_then(|clock| clock.record_to_store())
+            let clock = self.update_expiry_clock(|_, _| {});
+            let is_asleep = sharing == StoreSharing::Sleeping
+                && stored_at.is_some_and(|at| at.elapsed() < EXPIRY_TIME_SLEEP)
+                && clock.is_some_and(|clock| clock.verdict() == ClockVerdict::Plausible);
+            let record = if is_asleep { None } else { clock.and_then(|clock| clock.record_to_store()) };
+            let may_change = sharing == StoreSharing::Cluster || clock.is_none() || record.is_some();
+            // The record stays outdated after a failure, so the next round writes it.
+            if let Some(record) = record
+                && self.store_expiry_time(record).await.is_ok()
             {
-                // The record stays outdated after a failure, so the next round writes it.
-                let _ = self.store_expiry_time(record).await;
+                stored_at = Some(Instant::now());
             }
             tokio::time::sleep(EXPIRY_TIME_INTERVAL).await;
-            self.read_expiry_time().await;
+            if may_change {
+                self.read_expiry_time().await;
+            }
         }
     }
 

@@ -80,9 +80,10 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
     let (database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
         let data = config.data.clone();
+        let is_permanent = config.store.allow_sleep;
         let store = run_blocking(move || {
             let backend = database.standalone_backend()?;
-            standalone_lease::hold(database, &data)?;
+            standalone_lease::hold(database, &data, is_permanent)?;
             level::raise_if_old(Store::from_backend(backend)?)
         });
         return Ok(StartupState::new(store.await??, secret, None));

@@ -75,6 +75,13 @@ pub(crate) enum ServeError {
          server first"
     )]
     SingleServerRuns(String),
+    /// A single server that renews no lease has the database of this member.
+    #[error(
+        "cluster: this database belongs to a single server with store.allow_sleep, so the member {0} does not join. \
+         Nothing was changed. If {0} was removed from the cluster, disable its service. To form a cluster, first run \
+         a single server on this database without that setting, and stop it"
+    )]
+    PermanentLease(String),
     /// A single server has run on the database since this member did.
     #[error(
         "cluster: a single server has used this database since the member {name} last ran, so {name} does not join. \
@@ -145,7 +152,9 @@ impl ServeError {
     pub(crate) fn kind(&self) -> CliErrorKind {
         CliErrorKind::Refused(match self {
             // systemd does not retry after this kind. A member that did would join once the single server is stopped.
-            Self::SingleServerRuns(_) | Self::FormerMember { .. } => return CliErrorKind::Configuration,
+            Self::SingleServerRuns(_) | Self::PermanentLease(_) | Self::FormerMember { .. } => {
+                return CliErrorKind::Configuration;
+            }
             Self::Control(ControlBindError::Running { .. }) => ControlErrorKind::Conflict,
             Self::Data { source, .. }
             | Self::Listen { source, .. }

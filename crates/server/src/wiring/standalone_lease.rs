@@ -14,13 +14,20 @@ use super::error::ServeError;
 /// The file that marks the data folder of a server whose last start was as a cluster member.
 const MEMBER_MARK: &str = "cluster-member";
 
-/// Creates this single server's lease, and renews it on a thread until the process ends.
-pub(super) fn hold(mut lease: Box<dyn StandaloneLease>, data: &Path) -> Result<(), ServeError> {
+/// Creates this single server's lease. Unless it is permanent, a thread renews it until the process ends.
+pub(super) fn hold(
+    mut lease: Box<dyn StandaloneLease>,
+    data: &Path,
+    is_permanent: bool,
+) -> Result<(), ServeError> {
     let mark = data.join(MEMBER_MARK);
     if let Err(source) = fs::remove_file(&mark)
         && source.kind() != io::ErrorKind::NotFound
     {
         return Err(ServeError::Data { path: mark, source });
+    }
+    if is_permanent {
+        return lease.create_permanent_lease().map_err(ServeError::Lane);
     }
     lease.create_lease().map_err(ServeError::Lane)?;
     let renew = move || {
@@ -49,7 +56,11 @@ pub(super) fn refuse_if_held(
     data: &Path,
 ) -> Result<(), ServeError> {
     let mark = data.join(MEMBER_MARK);
-    if mark.exists() && lease.read_lease().map_err(ServeError::Lane)? != StandaloneLeaseState::Absent {
+    let state = lease.read_lease().map_err(ServeError::Lane)?;
+    if state == StandaloneLeaseState::Permanent {
+        return Err(ServeError::PermanentLease(member.to_owned()));
+    }
+    if mark.exists() && state != StandaloneLeaseState::Absent {
         lease.record_refusal(member).map_err(ServeError::Lane)?;
         return Err(ServeError::FormerMember { name: member.to_owned(), mark });
     }

@@ -261,6 +261,35 @@ fn member_does_not_stop_a_single_server() {
     start_and_stop(other.path(), MEMBER);
 }
 
+/// Such a server renews no lease, so a member cannot tell whether it has stopped.
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn server_that_lets_its_database_sleep_keeps_members_off_it() {
+    let postgres = TestDatabase::postgres();
+    let (single, member) = (initialised(), with_certificates());
+    let mut server = ServerProcess::spawn(&mut on(
+        &postgres,
+        single.path(),
+        &["serve"],
+        &[("STENTOR__STORE__ALLOW_SLEEP", "true")],
+    ));
+    server.wait_for("ready");
+    let refused = on(&postgres, member.path(), &["serve"], MEMBER).output().expect("it runs");
+    let why = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(3), "{why}");
+    assert!(why.contains("belongs to a single server with store.allow_sleep"), "{why}");
+    assert!(run(single.path(), &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+    assert!(run(single.path(), &["stop"]).status.success());
+    assert_eq!(server.wait_for_exit(), Some(0));
+
+    for (folder, settings) in [(single.path(), &[][..]), (member.path(), MEMBER)] {
+        let mut server = ServerProcess::spawn(&mut on(&postgres, folder, &["serve"], settings));
+        server.wait_for("ready");
+        assert!(run(folder, &["stop"]).status.success());
+        assert_eq!(server.wait_for_exit(), Some(0));
+    }
+}
+
 /// A stand-by takes over, and lacks the last account. The server restarts by itself, and continues with the data that is
 /// there.
 #[test]

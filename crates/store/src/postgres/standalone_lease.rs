@@ -2,7 +2,7 @@
 //!
 //! Its table exists only while the store belongs to such a server, so it is the same at all format levels. The table is
 //! unlogged: an idle server writes no WAL, and a renewal waits for no disk and no standby. A crash or a failover of the
-//! database empties it, and the next renewal inserts the row again.
+//! database empties it, and the next renewal inserts the row again. So the table of a permanent lease is logged.
 
 use super::PostgresStore;
 use super::session::{PostgresConnection, run_blocking};
@@ -15,6 +15,8 @@ use tokio_postgres::{Error, Row};
 const CREATE: &str = "CREATE UNLOGGED TABLE IF NOT EXISTS standalone_lease (
     is_only boolean PRIMARY KEY DEFAULT true CHECK (is_only), counter bigint NOT NULL, refused text
 )";
+const SET_COUNTER: &str =
+    "INSERT INTO standalone_lease (counter) VALUES ($1) ON CONFLICT (is_only) DO UPDATE SET counter = $1";
 const RENEW: &str = "WITH before AS (SELECT refused FROM standalone_lease)
     INSERT INTO standalone_lease AS l (counter) SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM members)
     ON CONFLICT (is_only) DO UPDATE
@@ -42,7 +44,16 @@ fn engine(error: impl ToString) -> StoreError {
 
 impl StandaloneLease for PostgresStore {
     fn create_lease(&mut self) -> Result<(), StoreError> {
+        if self.read_lease()? == StandaloneLeaseState::Permanent {
+            self.query_lease("ALTER TABLE standalone_lease SET UNLOGGED", &[])?;
+        }
         self.query_lease(CREATE, &[]).map(drop)
+    }
+
+    fn create_permanent_lease(&mut self) -> Result<(), StoreError> {
+        self.query_lease(CREATE, &[])?;
+        self.query_lease("ALTER TABLE standalone_lease SET LOGGED", &[])?;
+        self.query_lease(SET_COUNTER, &[&StandaloneLeaseState::PERMANENT_COUNTER]).map(drop)
     }
 
     fn renew_lease(&mut self) -> Result<Option<String>, StoreError> {
@@ -56,7 +67,7 @@ impl StandaloneLease for PostgresStore {
             return Ok(StandaloneLeaseState::Absent);
         }
         match self.query_lease("SELECT coalesce(max(counter), 0) FROM standalone_lease", &[])? {
-            Some(row) => row.try_get(0).map(StandaloneLeaseState::Counter).map_err(engine),
+            Some(row) => row.try_get(0).map(StandaloneLeaseState::from_counter).map_err(engine),
             None => Ok(StandaloneLeaseState::Absent),
         }
     }

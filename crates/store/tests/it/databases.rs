@@ -245,3 +245,18 @@ fn lease_of_a_single_server_keeps_members_out_while_it_is_renewed(kind: Database
     assert!(may_join(&mut || drop(single.renew_lease().unwrap())));
 }
 test_each_database!(lease_of_a_single_server_keeps_members_out_while_it_is_renewed);
+
+fn permanent_lease_keeps_members_out_until_a_server_renews_it(kind: DatabaseKind) {
+    let database = kind.create();
+    let handle = database.open();
+    let [mut single, mut member] = [handle.lease(), handle.lease()];
+    handle.standalone().unwrap();
+    for _restart in 0..2 {
+        single.create_permanent_lease().unwrap();
+        assert!(!remove_stopped_standalone(&mut *member, "b", || panic!("it needs no renewal")).unwrap());
+    }
+    single.create_lease().unwrap();
+    single.renew_lease().unwrap();
+    assert!(remove_stopped_standalone(&mut *member, "b", || {}).unwrap());
+}
+test_each_database!(permanent_lease_keeps_members_out_until_a_server_renews_it);
