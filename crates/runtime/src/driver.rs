@@ -18,11 +18,26 @@ use stentor_cluster::arbiter::{
 };
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
-    AbuseReport, CommandReply, CommitOffer, DecodeError, EntityEvent, EntityKey, Epoch, MailboxGate,
-    MemberId, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession,
-    UnreadableValue, WriteSet,
+    AbuseReport, CommandReply, CommitOffer, DecodeError, EntityCommand, EntityEvent, EntityKey, Epoch,
+    MailboxGate, MemberId, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage,
+    ToSession, UnreadableValue, WriteSet,
 };
 use stentor_xmpp::Jid;
+
+impl LocalArbiter {
+    fn count_event(&self, event: &EntityEvent) {
+        let bytes = match event {
+            EntityEvent::Forward(forward) => forward.stanza.size(),
+            EntityEvent::Relay(stanza) | EntityEvent::Command(_, EntityCommand::Request(stanza)) => {
+                stanza.size()
+            }
+            EntityEvent::Confirm(_) | EntityEvent::Command(..) => 0,
+            _ => return,
+        };
+        self.increment(RuntimeCounter::EntityEvents, 1);
+        self.increment(RuntimeCounter::EntityEventBytes, bytes as u64);
+    }
+}
 
 impl ArbiterDriver for LocalArbiter {
     type Requester = ResponseSender;
@@ -54,6 +69,7 @@ impl ArbiterDriver for LocalArbiter {
             return MailboxResult::NotLoaded(event);
         };
         let Some(event) = injected_bugs::corrupt_event(event) else { return MailboxResult::Accepted };
+        self.count_event(&event);
         // A refusal would end the stream of a user to whom many others write. A session is limited by its window, and
         // by the backlog.
         let is_of_client = matches!((key, &event), (EntityKey::User(_), EntityEvent::Session(..)));

@@ -46,6 +46,8 @@ counters! {
     Stale "Events and messages from other cluster members that were dropped because they came from a slot's previous \
          owner.",
     Withheld "Effects that were held back because this cluster member's lease had expired.",
+    EntityEvents "Events that reached an entity from another one, or from an operation.",
+    EntityEventBytes "The bytes of the stanzas in those events.",
     Released "Held-back effects that were released after the lease was renewed.",
 }
 

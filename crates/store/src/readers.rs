@@ -14,6 +14,7 @@ use crate::queue::{BoundedQueue, WakeReason};
 use crate::store::{CommitNotifier, QueryRequest, catch_panic};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 
@@ -158,7 +159,7 @@ impl ReaderPool {
         while let Some(requests) = self.next_batch(notifier) {
             // No thread uses more than one reader, so there is one.
             let Some((reader, _)) = self.idle.lock().pop() else { return };
-            run_queries(&*reader, requests);
+            run_queries(&*reader, requests, &notifier.rows_read);
             self.idle.lock().push((reader, Some(Instant::now())));
         }
         // An engine is only closed when its readers are dropped.
@@ -203,11 +204,20 @@ impl ReaderPool {
     }
 }
 
+fn row_count(query_result: &QueryResult) -> u64 {
+    match query_result {
+        QueryResult::Records(records) => records.len().max(1) as u64,
+        QueryResult::Log(rows) => rows.len().max(1) as u64,
+        QueryResult::Record(_) | QueryResult::Tail(_) | QueryResult::Failed(_) => 1,
+    }
+}
+
 /// Gives each request exactly one reply, even if the engine panics.
-fn run_queries(reader: &dyn StoreReader, batch: Vec<QueryRequest>) {
+fn run_queries(reader: &dyn StoreReader, batch: Vec<QueryRequest>, rows_read: &AtomicU64) {
     let parts = |QueryRequest { owner, queries, reply, .. }| ((owner, queries), Some(reply));
     let (requests, mut replies): (Vec<_>, Vec<_>) = batch.into_iter().map(parts).unzip();
-    let mut done = |at: usize, query_result| {
+    let mut done = |at: usize, query_result: Vec<QueryResult>| {
+        rows_read.fetch_add(query_result.iter().map(row_count).sum(), Ordering::Relaxed);
         if let Some(reply) = replies.get_mut(at).and_then(Option::take) {
             catch_panic(|| reply(query_result));
         }

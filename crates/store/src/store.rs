@@ -248,6 +248,10 @@ pub(crate) struct CommitNotifier {
     failure: OnceLock<StoreFailure>,
     /// The number of finished batches.
     pub(crate) batches: AtomicU64,
+    /// The rows that queries have returned. A query that finds none counts as one.
+    pub(crate) rows_read: AtomicU64,
+    /// The writes in the sets that were accepted.
+    rows_written: AtomicU64,
     /// The time that the engine took for each batch.
     pub(crate) commit_times: Histogram,
     pub(crate) unfinished: Mutex<UnfinishedWrites>,
@@ -394,6 +398,7 @@ impl Store {
         // On the caller's thread, because the one writer limits the rate of an embedded store.
         let level = FormatLevel::new(self.inner.active_level.load(Ordering::Relaxed));
         compression::compress_set(level, &mut set);
+        self.inner.arbiters.rows_written.fetch_add(set.writes.len() as u64, Ordering::Relaxed);
         let weight = set.writes.iter().map(StoreWrite::bytes).sum();
         let given_back =
             |(why, (_, set)): (EnqueueError, (WriteOrigin, WriteSet))| (GateError::from(why), set);
@@ -409,6 +414,12 @@ impl Store {
         let arbiter = request.arbiter;
         let queue = self.inner.readers.queue_for(&request);
         queue.push(arbiter, 0, request).map_err(|(why, request)| (why.into(), request))
+    }
+
+    /// The numbers of rows that were read and written so far. A query that finds nothing counts as one row.
+    pub fn row_counts(&self) -> (u64, u64) {
+        let notifier = &self.inner.arbiters;
+        (notifier.rows_read.load(Ordering::Relaxed), notifier.rows_written.load(Ordering::Relaxed))
     }
 
     /// The numbers of waiting write sets and query requests.
@@ -493,7 +504,9 @@ impl Store {
         after: Option<&IndexEntry>,
         limit: usize,
     ) -> Result<Vec<IndexEntry>, StoreError> {
-        self.lister().index_entries(list, after, limit)
+        let entries = self.lister().index_entries(list, after, limit)?;
+        self.inner.arbiters.rows_read.fetch_add(entries.len().max(1) as u64, Ordering::Relaxed);
+        Ok(entries)
     }
 
     fn lister(&self) -> MutexGuard<'_, Box<dyn StoreReader>> {

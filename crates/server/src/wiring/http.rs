@@ -99,7 +99,12 @@ impl ReadyState {
         let administration = &self.context.administration;
         let (entities, _, sessions) = administration.count().await;
         let (sets, queries) = administration.store().waiting();
-        let statements = administration.store().statements() as usize;
+        let statements = administration.store().statements();
+        let (rows_read, rows_written) = administration.store().row_counts();
+        let counter = |name, help, count: u64| Metric {
+            kind: MetricKind::Counter,
+            ..gauge(name, help, count as usize)
+        };
         let sent = "Statements that were sent to the database, for reads and commits";
         let connections = context.services.addresses.streams();
         let mut metrics = vec![
@@ -114,7 +119,9 @@ impl ReadyState {
                 administration.store().oldest_write_age().as_secs_f64(),
             ),
             gauge("stentor_store_queries_waiting", "Reads queued for the store", queries),
-            Metric { kind: MetricKind::Counter, ..gauge("stentor_store_statements_total", sent, statements) },
+            counter("stentor_store_statements_total", sent, statements),
+            counter("stentor_store_rows_read_total", "Rows read from the store", rows_read),
+            counter("stentor_store_rows_written_total", "Rows written to the store", rows_written),
         ];
         metrics.extend(metrics::metrics(administration, context.cluster.is_some()));
         metrics.extend(context.providers.metrics());

@@ -43,6 +43,18 @@ const COUNTERS: &[CounterDefinition] = &[
         &[("resumed", RuntimeCounter::Resumed), ("failed", RuntimeCounter::NotResumed)],
     ),
     (
+        "stentor_entity_events_total",
+        "Events that reached a user, a room or a node from another one, or from an operation",
+        None,
+        &[("", RuntimeCounter::EntityEvents)],
+    ),
+    (
+        "stentor_entity_event_bytes_total",
+        "The size of the stanzas in those events",
+        None,
+        &[("", RuntimeCounter::EntityEventBytes)],
+    ),
+    (
         "stentor_events_refused_total",
         "Messages and requests that were refused because a queue was full",
         None,
