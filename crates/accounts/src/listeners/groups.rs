@@ -3,8 +3,7 @@
 
 use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, GroupMemberships, HandlerResponse,
-    HandlerResult, IqRequest, IqTarget, RequestOrigin, SharedContacts, and_then, exclusive, query_then,
-    respond_with,
+    HandlerResult, IqRequest, IqTarget, RequestOrigin, and_then, exclusive, query_then, respond_with,
 };
 use serde::{Deserialize, Serialize};
 use stentor_engine::{InjectedBugs, QueryResult};
@@ -241,8 +240,7 @@ impl AccountGroupsView<'_> {
         let label = update.membership.as_ref().map_or("", |membership| &membership.name);
         let keeps = update.membership.is_none()
             && self.hosts().injected_bugs.is_enabled(InjectedBugs::KEEP_CONTACTS_OF_A_GROUP);
-        let contacts = SharedContacts { id: &update.id, label, contacts: &update.contacts };
-        let missing = if keeps { 0 } else { self.share_contacts(contacts) };
+        let missing = if keeps { 0 } else { self.share_contacts(&update) };
         self.v = 1;
         self.version = update.version;
         self.is_name_reported |= self.groups.is_empty();

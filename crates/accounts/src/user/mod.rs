@@ -56,7 +56,7 @@ use stentor_entity_core::state::{ListenerStates, ParkedStanzas, PendingQueries};
 use stentor_entity_core::{HostProfile, Hosts};
 use stentor_xmpp::{BareJid, FullJid, StreamCondition};
 
-pub(crate) use contacts::{SharedContacts, bare_presence};
+pub(crate) use contacts::bare_presence;
 pub(crate) use fact::{AccountFact, FilterStage};
 pub(crate) use feature::IqTarget;
 pub(crate) use feature::ProtocolFeature;

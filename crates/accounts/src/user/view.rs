@@ -1,6 +1,6 @@
 //! An account as one listener sees it, and the operations that the listener can call on it.
 
-use super::contacts::{Roster, SharedContacts};
+use super::contacts::Roster;
 use super::fact::AccountFact;
 use super::feature::IqTarget;
 use super::iq::{self, HandlerResponse, HandlerResult, IqRequest, RequestOrigin};
@@ -22,6 +22,7 @@ use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::ReliableDelivery;
 use stentor_entity_core::delivery::entry::contact;
 use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::protocol::groups::GroupUpdate;
 use stentor_entity_core::stanza::notification_filter::NotificationKind;
 use stentor_entity_core::state::{ListenerEffects, READS_MAX};
 use stentor_entity_core::transfer::ImportState;
@@ -311,9 +312,9 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         }
     }
 
-    /// Makes the roster have exactly these contacts from one source. Returns the number of contacts that do not fit.
-    pub(crate) fn share_contacts(&mut self, contacts: SharedContacts<'_>) -> usize {
-        self.user.share_contacts(self.now, contacts, self.out.effects)
+    /// Gives the roster the contacts of a group's update. Returns the number of contacts that do not fit.
+    pub(crate) fn share_contacts(&mut self, update: &GroupUpdate) -> usize {
+        self.user.share_contacts(self.now, update, self.out.effects)
     }
 
     /// True if one of the account's groups is restricted.

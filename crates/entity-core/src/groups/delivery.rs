@@ -1,16 +1,17 @@
 //! Sends a group's current state to its room and its accounts, a few at a time, until each has confirmed.
 //!
-//! Progress is only in memory. After a crash, everybody affected by the unsettled changes is notified again.
+//! An account that has the list of members gets only those that have changed since the group was last settled. Progress
+//! is only in memory. After a crash, everybody affected by the unsettled changes gets the whole list again.
 
 use super::group::LoadedGroup;
-use super::records::StoredGroup;
+use super::records::{MemberRecord, MemberState, StoredGroup};
 use crate::protocol::InternalElement;
 use crate::protocol::groups::{
     GroupMembership, GroupRoomUpdate, GroupRoomUpdateAck, GroupUpdate, GroupUpdateAck,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -24,6 +25,10 @@ const ROOM_BATCH_SIZE: usize = 100;
 #[derive(Debug, Default)]
 pub(super) struct PendingUpdates {
     accounts: BTreeSet<String>,
+    /// Those of `accounts` that need the whole list of members.
+    without_list: BTreeSet<String>,
+    /// The members whose items on the others' rosters have changed since all accounts last confirmed.
+    changed_contacts: BTreeSet<String>,
     /// The accounts whose update is in flight, each with its time on the monotonic clock.
     sent_at: BTreeMap<String, u64>,
     /// The last account that was sent an update. All others have their turn before it gets another.
@@ -40,22 +45,32 @@ impl PendingUpdates {
     /// The pending updates for everybody affected by the unsettled changes.
     pub(super) fn from_stored(stored: &StoredGroup) -> Self {
         let mut pending = Self::default();
-        pending.add_since(stored, stored.head.settled + 1);
+        pending.add_since(stored, stored.head.settled + 1, None);
         pending
     }
 
-    /// Adds everybody affected by the changes from this version on.
-    pub(super) fn add_since(&mut self, stored: &StoredGroup, version: u64) {
+    /// Adds everybody affected by the changes from this version on. These have changed the items of `changed_contacts`,
+    /// or with `None` any.
+    pub(super) fn add_since(
+        &mut self,
+        stored: &StoredGroup,
+        version: u64,
+        changed_contacts: Option<BTreeSet<String>>,
+    ) {
         let head = &stored.head;
         self.is_room_pending |= head.room_changed >= version;
         for (local, member) in &stored.members {
             if head.last_change_for(member) >= version {
                 self.accounts.insert(local.clone());
+                if changed_contacts.is_none() || member.changed >= version {
+                    self.without_list.insert(local.clone());
+                }
             }
             if head.room_changed >= version || head.has_room && member.changed >= version {
                 self.room_members.insert(local.clone());
             }
         }
+        self.changed_contacts.extend(changed_contacts.into_iter().flatten());
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -94,6 +109,7 @@ impl PendingUpdates {
 pub(super) struct UpdateContext<'a> {
     pub now: Now,
     pub version: u64,
+    pub level: FormatLevel,
     pub host: &'a str,
     /// The domain of the host's rooms.
     pub rooms: Option<&'a str>,
@@ -144,18 +160,44 @@ impl LoadedGroup {
             room: if head.has_room { room.map(BareJid::to_string) } else { None },
             is_restricted: head.is_restricted,
         });
-        let mut contacts = Vec::new();
-        if !member.has_left && member.state.is_active() && head.has_contacts() {
-            let active = self.stored.members().filter(|(_, other)| other.state.is_active());
-            for (other, member) in active.filter(|(other, _)| *other != local) {
-                contacts
-                    .push((other.clone(), member.name.as_ref().or(member.profile_name.as_ref()).cloned()));
+        let mut update = GroupUpdate {
+            id: self.id.clone(),
+            version: context.version,
+            membership,
+            is_imported: member.is_imported,
+            contacts: Vec::new(),
+            dormant: Vec::new(),
+            removed: None,
+        };
+        if !member.has_left && head.has_contacts() {
+            self.add_contacts(&mut update, context.level, local, member);
+        }
+        Some(update)
+    }
+
+    /// Adds the other members to the update for this one.
+    fn add_contacts(&self, update: &mut GroupUpdate, level: FormatLevel, local: &str, member: &MemberRecord) {
+        let is_upgraded = level >= FormatLevel::NEWEST;
+        let keeps_dormant = is_upgraded && self.stored.head.keeps_dormant_contacts();
+        // A roster that was full may have room now.
+        let is_partial = is_upgraded && member.missing == 0 && !self.pending.without_list.contains(local);
+        let others: Vec<&String> = match is_partial {
+            true => self.pending.changed_contacts.iter().collect(),
+            false if member.state.is_active() || keeps_dormant => self.stored.members.keys().collect(),
+            false => Vec::new(),
+        };
+        let mut removed = Vec::new();
+        for other in others.into_iter().filter(|other| *other != local) {
+            match self.stored.member(other) {
+                Some(contact) if contact.state.is_active() && member.state.is_active() => {
+                    let name = contact.name.as_ref().or(contact.profile_name.as_ref());
+                    update.contacts.push((other.clone(), name.cloned()));
+                }
+                Some(_) if keeps_dormant => update.dormant.push(other.clone()),
+                _ => removed.push(other.clone()),
             }
         }
-        let id = self.id.clone();
-        let version = context.version;
-        let is_imported = member.is_imported;
-        Some(GroupUpdate { id, version, membership, is_imported, contacts })
+        update.removed = is_partial.then_some(removed);
     }
 
     fn send_to_room(&mut self, context: UpdateContext<'_>, room: &BareJid, effects: &mut Effects) {
@@ -173,6 +215,10 @@ impl LoadedGroup {
             can_announce
                 && member.is_some_and(|member| !member.is_imported && member.changed > head.room_since)
         };
+        let is_deleted = |local: &&String| {
+            context.level >= FormatLevel::NEWEST
+                && self.stored.member(local).is_some_and(|member| member.state == MemberState::Deleted)
+        };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),
             version: context.version,
@@ -181,6 +227,7 @@ impl LoadedGroup {
             is_wanted: head.has_room,
             is_imported: head.imported.is_some() && head.room_since == 0,
             people: batch.clone().map(user).collect(),
+            deleted: batch.clone().filter(is_deleted).cloned().collect(),
             announced: batch.filter(is_announced).cloned().collect(),
         };
         update.send(EntityKey::Room(room.clone()), effects);
@@ -212,7 +259,7 @@ impl LoadedGroup {
             draft.set_state(local, response.state);
         }
         if is_renamed {
-            draft.resync_accounts();
+            draft.rename_contact(local);
         }
         draft.finish(effects)
     }
@@ -237,6 +284,7 @@ impl LoadedGroup {
         {
             return false;
         }
+        self.pending.without_list.remove(local);
         let Some(missing) = response.missing else { return true };
         if std::mem::replace(&mut member.missing, missing) != missing {
             self.put_member(local, effects);

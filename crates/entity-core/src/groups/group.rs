@@ -24,7 +24,9 @@ pub(super) struct GroupDraft<'a> {
     version: u64,
     /// The members whose records change.
     touched: BTreeSet<String>,
-    /// True if a member has joined, left, been renamed, or become dormant or active.
+    /// The members that have joined, left, been renamed, or become dormant or active.
+    changed_contacts: BTreeSet<String>,
+    /// True if clients see one of those changes.
     is_list_changed: bool,
 }
 
@@ -63,7 +65,14 @@ impl LoadedGroup {
     /// Begins a change with this version.
     pub(super) fn draft(&mut self, version: u64) -> GroupDraft<'_> {
         let before = self.stored.head.clone();
-        GroupDraft { group: self, before, version, touched: BTreeSet::new(), is_list_changed: false }
+        GroupDraft {
+            group: self,
+            before,
+            version,
+            touched: BTreeSet::new(),
+            changed_contacts: BTreeSet::new(),
+            is_list_changed: false,
+        }
     }
 
     /// The reason for which a change is refused.
@@ -109,6 +118,7 @@ impl LoadedGroup {
             effects.delete(MEMBERS, format!("{} {local}", self.id));
         }
         self.stored.head.settled = version;
+        self.pending = PendingUpdates::default();
         // An entry that returns to the directory finds its room and its restriction by this record.
         let head = &self.stored.head;
         if head.exists || head.entry.is_some() && (head.room_since != 0 || head.is_restricted) {
@@ -179,6 +189,7 @@ impl GroupDraft<'_> {
             }
             GroupEdit::Refresh(locals) => {
                 for local in locals {
+                    self.changed_contacts.insert(local.clone());
                     self.resync_member(local);
                 }
             }
@@ -215,8 +226,7 @@ impl GroupDraft<'_> {
                     ..MemberRecord::default()
                 },
             );
-            self.touched.insert(local);
-            self.is_list_changed |= state.is_active();
+            self.change_contact(&local, state.is_active());
         }
     }
 
@@ -224,15 +234,23 @@ impl GroupDraft<'_> {
     pub(super) fn set_state(&mut self, local: &str, state: MemberState) {
         let Some(member) = self.group.stored.members.get_mut(local) else { return };
         if member.state != state {
-            self.is_list_changed |= member.state.is_active() || state.is_active();
+            let is_visible = member.state.is_active() || state.is_active();
             member.state = state;
-            self.touched.insert(local.to_owned());
+            self.change_contact(local, is_visible);
         }
     }
 
-    /// Schedules an update of all active members' accounts.
-    pub(super) fn resync_accounts(&mut self) {
+    /// Schedules an update of the accounts that see this member by the name in its profile.
+    pub(super) fn rename_contact(&mut self, local: &str) {
+        self.changed_contacts.insert(local.to_owned());
         self.group.stored.head.changed = self.version;
+    }
+
+    /// Records a change of a member's record that concerns the others' rosters.
+    fn change_contact(&mut self, local: &str, is_visible: bool) {
+        self.touched.insert(local.to_owned());
+        self.changed_contacts.insert(local.to_owned());
+        self.is_list_changed |= is_visible;
     }
 
     /// Schedules an update of one member's account.
@@ -246,8 +264,8 @@ impl GroupDraft<'_> {
     pub(super) fn remove_member(&mut self, local: &str) {
         if let Some(member) = self.group.stored.members.get_mut(local).filter(|member| !member.has_left) {
             member.has_left = true;
-            self.touched.insert(local.to_owned());
-            self.is_list_changed |= member.state.is_active();
+            let is_visible = member.state.is_active();
+            self.change_contact(local, is_visible);
         }
     }
 
@@ -284,7 +302,7 @@ impl GroupDraft<'_> {
 
     /// Stores the change, and records who has to be notified. Returns false if nothing has changed.
     pub(super) fn finish(self, effects: &mut Effects) -> bool {
-        let Self { group, before, version, touched, is_list_changed } = self;
+        let Self { group, before, version, touched, changed_contacts, is_list_changed } = self;
         let count = |state| group.stored.members().filter(|(_, member)| member.state == state).count();
         let [active, disabled, deleted] =
             [MemberState::Active, MemberState::Disabled, MemberState::Deleted].map(count);
@@ -298,12 +316,18 @@ impl GroupDraft<'_> {
         let is_display_changed = (&head.name, head.has_room) != (&before.name, before.has_room);
         let are_contacts_changed = is_list_changed && (head.has_contacts() || before.has_contacts());
         let is_membership_changed = is_display_changed || head.is_restricted != before.is_restricted;
-        if is_membership_changed || are_contacts_changed {
+        // A new name in a profile touches no record, and is no concern of dormant members.
+        let are_dormant_contacts_changed = !changed_contacts.is_disjoint(&touched)
+            && (head.keeps_dormant_contacts() || before.keeps_dormant_contacts());
+        if is_membership_changed || are_contacts_changed || are_dormant_contacts_changed {
             head.changed = version;
         }
-        if is_membership_changed && head.size > active {
+        if (is_membership_changed || are_dormant_contacts_changed) && head.size > active {
             head.dormant_changed = version;
         }
+        let are_all_items_changed = head.name != before.name
+            || head.has_contacts() != before.has_contacts()
+            || head.keeps_dormant_contacts() != before.keeps_dormant_contacts();
         if is_display_changed && (head.has_room || before.has_room) {
             head.room_changed = version;
         }
@@ -320,7 +344,7 @@ impl GroupDraft<'_> {
             group.put_member(local, effects);
         }
         group.put_head(effects);
-        group.pending.add_since(&group.stored, version);
+        group.pending.add_since(&group.stored, version, (!are_all_items_changed).then_some(changed_contacts));
         true
     }
 }

@@ -74,7 +74,7 @@ pub struct GroupRecord {
     pub entry: Option<String>,
     /// The last version that concerns all active members.
     pub(super) changed: u64,
-    /// The last version that concerns all dormant members. They have no contacts, so other members are no concern.
+    /// The last version that concerns all dormant members.
     #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) dormant_changed: u64,
     /// The last version after which the room needs the name and all members.
@@ -111,6 +111,12 @@ impl GroupRecord {
         self.active_size() <= CONTACTS_MAX
     }
 
+    /// True if the rosters keep hidden items for its dormant members. In a larger group, each change of members would
+    /// load all its leavers.
+    pub fn keeps_dormant_contacts(&self) -> bool {
+        self.size <= CONTACTS_MAX
+    }
+
     /// The last version that concerns a member's account.
     pub(super) fn last_change_for(&self, member: &MemberRecord) -> u64 {
         let for_all = if member.state.is_active() { self.changed } else { self.dormant_changed };
@@ -120,7 +126,7 @@ impl GroupRecord {
 
 /// The state of a membership, which follows that of the account. Records from before format level 6 are all active.
 ///
-/// A member that is not active is *dormant*. It is on no roster, and gets no contacts. It keeps its restriction and its
+/// A member that is not active is *dormant*. No client sees it as a contact. It keeps its restriction and its
 /// affiliation in the room, and moves with its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

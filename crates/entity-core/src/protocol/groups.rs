@@ -9,7 +9,7 @@ as_json! { "urn:stentor:groups:1";
     GroupAccountCreation = "created", GroupMemberChange = "member-change",
 }
 
-/// Notifies an account of everything that a group gives it.
+/// Notifies an account of what a group gives it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupUpdate {
     /// The group's id.
@@ -22,6 +22,14 @@ pub struct GroupUpdate {
     pub is_imported: bool,
     /// The localparts and names of the members that belong on its roster.
     pub contacts: Vec<(String, Option<String>)>,
+    /// The localparts of the members that would belong on it, if neither they nor the account were dormant. From format
+    /// level 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dormant: Vec<String>,
+    /// With `None`, the two lists are complete. Otherwise they have only the members that have changed, and this one
+    /// has those that belong in neither any more. From format level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed: Option<Vec<String>>,
 }
 
 /// An account's membership in a group.
@@ -78,6 +86,9 @@ pub struct GroupRoomUpdate {
     /// Those of `people` who get a notice if they are new to the group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub announced: Vec<String>,
+    /// Those of `people` whose accounts are deleted, and can still be restored. From format level 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<String>,
 }
 
 /// A room has stored a [`GroupRoomUpdate`].

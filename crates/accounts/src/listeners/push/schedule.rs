@@ -50,7 +50,7 @@ impl PushView<'_> {
             && self.clients.iter().any(|other| other.has_same_client(client) && self.is_voip(other));
         let is_contact = || {
             let item = stanza.from().and_then(|from| self.roster().get(&from.to_bare()));
-            item.is_some_and(|item| item.is_listed)
+            item.is_some_and(|item| item.is_listed || item.is_dormant_colleague())
         };
         self.is_voip(client) == is_for_voip
             && client.tigase.as_ref().is_none_or(|tigase| tigase.allows(self.jid(), stanza, is_contact()))

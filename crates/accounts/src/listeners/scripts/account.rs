@@ -291,12 +291,17 @@ impl<'a> AccountScriptsView<'a> {
     /// A hook's last argument. It describes the account, and says whether `other` is a contact.
     fn hook_context(&self, other: Option<&Jid>) -> Value {
         let contact = other.and_then(|other| self.roster().get(&other.to_bare()));
+        let is_contact = contact.is_some_and(|item| {
+            item.subscription.state.is_to()
+                || item.subscription.state.is_from()
+                || item.is_dormant_colleague()
+        });
         json!({
             "account": self.jid().as_str(),
             "age": self.now.unix.saturating_sub(self.created()) / 1_000,
             "groups": self.all_listeners().groups(),
             "claims": self.claims(),
-            "is_contact": contact.is_some_and(|item| item.subscription.state.is_to() || item.subscription.state.is_from()),
+            "is_contact": is_contact,
         })
     }
 

@@ -23,7 +23,6 @@ pub(crate) use rfc_6121_presence::{DIRECTED_MAX, bare_presence};
 pub(crate) use rfc_6121_roster::FEATURE as ROSTER;
 pub(crate) use rfc_6121_subscription::SubscriptionType;
 pub(crate) use roster::{Roster, RosterItem};
-pub(crate) use sharing::SharedContacts;
 pub(crate) use transfer::exported_contact;
 pub(crate) use xep_0012_last_activity::FEATURE as LAST_ACTIVITY;
 pub(crate) use xep_0191_blocking::{Blocklist, FEATURE as BLOCKING, carbon_sender, hidden_from};

@@ -6,6 +6,7 @@
 //! follows. So both sides agree once there is capacity.
 
 use super::rfc_6121_presence::bare_presence;
+use super::roster::RosterItem;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
@@ -107,7 +108,9 @@ impl User {
             return FilterStep::Continue;
         }
         let contact = stanza.from().map(Jid::to_bare);
-        let Some(contact) = contact.filter(|contact| self.roster.get(contact).is_some()) else {
+        let Some(contact) =
+            contact.filter(|contact| self.roster.get(contact).is_some_and(RosterItem::is_in_use))
+        else {
             return FilterStep::Continue;
         };
         self.queue_resync(contact);

@@ -93,13 +93,11 @@ impl User {
         if given.attribute("subscription") == Some("remove") {
             return self.roster_remove(request.now, &jid, effects);
         }
-        let mut item = match self.roster.get(&jid) {
-            Some(item) => item.without_shares(),
-            None if self.roster.visible_count() >= self.hosts.limits.roster_items_max => {
-                return Err(self.roster_full_error());
-            }
-            None => RosterItem::new(jid),
-        };
+        let is_new = self.roster.get(&jid).is_none_or(|item| !item.is_in_use());
+        if is_new && self.roster.visible_count() >= self.hosts.limits.roster_items_max {
+            return Err(self.roster_full_error());
+        }
+        let mut item = self.roster.own_item(&jid);
         // A client echoes the name and the groups that it was shown. Shared ones do not become the user's own.
         let shares = self.roster.shares(&item.jid);
         let mut groups = groups(given)?;
@@ -143,7 +141,7 @@ impl User {
             return Err(StanzaError::new(StanzaCondition::NotAllowed).with_text(text));
         }
         self.cancel_subscriptions(now, jid, effects);
-        self.replace_item(now, RosterItem::new(item.jid), effects);
+        self.replace_item(now, item.cleared(), effects);
         self.put_roster_version(effects);
         Ok(HandlerResponse::Empty)
     }
@@ -151,8 +149,7 @@ impl User {
     /// Removes the item of a removed account, which needs no notice. The groups that still share it end that themselves.
     pub(crate) fn erase_contact(&mut self, now: Now, jid: &BareJid, effects: &mut Effects) {
         let Some(item) = self.roster.get(jid) else { return };
-        let emptied = RosterItem::new(jid.clone()).with_shares(item.shares().to_vec());
-        self.replace_item(now, emptied, effects);
+        self.replace_item(now, item.cleared(), effects);
         self.put_roster_version(effects);
     }
 
@@ -171,11 +168,19 @@ impl User {
     pub(super) fn replace_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
         let jid = item.jid.clone();
         let is_removed = !item.is_visible();
+        let was_in_use = self.roster.get(&jid).is_some_and(RosterItem::is_in_use);
+        self.replace_silently(now, item, effects);
+        if was_in_use || !is_removed {
+            self.push_roster_item(now, &jid, is_removed, effects);
+        }
+    }
+
+    /// Replaces a whole item by one that looks the same to clients.
+    pub(super) fn replace_silently(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
         match item.is_empty() {
-            true => self.delete_item(now, &jid, effects),
+            true => self.delete_item(now, &item.jid, effects),
             false => self.store_roster_item(now, item, effects),
         }
-        self.push_roster_item(now, &jid, is_removed, effects);
     }
 
     fn store_roster_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {

@@ -1,8 +1,10 @@
 //! The roster as data: contacts and their items, as they are loaded, stored and shown.
 //!
 //! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all
-//! readers
-//! use those. A change to an item starts from the user's own layer ([`Roster::own_item`]).
+//! readers use those. A change to an item starts from the user's own layer ([`Roster::own_item`]).
+//!
+//! While the user or the contact is dormant, a group adds nothing that clients see, and no presence. The item stays,
+//! with the name that the user gave it, and the contact is no stranger to scripts and to the archive.
 
 use super::rfc_6121_subscription::{RosterSubscription, SubscriptionState};
 use serde::{Deserialize, Serialize};
@@ -38,7 +40,9 @@ pub(crate) struct RosterItemExtras {
     pub groups: Vec<Box<str>>,
     /// The complete subscription request that waits for the user's answer (RFC 6121 3.1.3).
     pub request: Option<Box<str>>,
-    /// Set if the contact is in a group with the user.
+    /// The ids of the common groups in which the user or the contact is dormant.
+    dormant_in: Vec<Box<str>>,
+    /// Set if the contact is in a group with the user, and both are active there.
     shared: Option<Box<SharedRosterLayer>>,
 }
 
@@ -65,7 +69,8 @@ pub(crate) struct SharedGroupEntry {
 }
 
 impl ConstEmpty for RosterItemExtras {
-    const EMPTY: &'static Self = &Self { groups: Vec::new(), request: None, shared: None };
+    const EMPTY: &'static Self =
+        &Self { groups: Vec::new(), request: None, dormant_in: Vec::new(), shared: None };
 }
 
 /// An item as it is stored.
@@ -89,6 +94,9 @@ struct StoredRosterItem {
     request: Option<Box<str>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     shares: Vec<SharedGroupEntry>,
+    /// From format level 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dormant_in: Vec<Box<str>>,
 }
 
 impl RosterItem {
@@ -119,12 +127,37 @@ impl RosterItem {
         self.extras.shared.as_ref().map_or(&[], |shared| &shared.shares)
     }
 
+    /// True if the user or the contact is dormant in this common group.
+    pub(crate) fn is_dormant_in(&self, group: &str) -> bool {
+        self.extras.dormant_in.iter().any(|id| **id == *group)
+    }
+
+    /// Sets [`Self::is_dormant_in`].
+    pub(crate) fn set_dormant_in(&mut self, group: &str, is_dormant: bool) {
+        let mut extras = (*self.extras).clone();
+        extras.dormant_in.retain(|id| **id != *group);
+        extras.dormant_in.extend(is_dormant.then(|| group.into()));
+        self.extras = extras.into();
+    }
+
+    /// True if a group would share the contact, but the user or the contact is dormant.
+    pub(crate) fn is_dormant_colleague(&self) -> bool {
+        !self.extras.dormant_in.is_empty()
+    }
+
+    /// The item without the user's own layer.
+    pub(crate) fn cleared(&self) -> Self {
+        let extras = RosterItemExtras { dormant_in: self.extras.dormant_in.clone(), ..Default::default() };
+        Self { extras: extras.into(), ..Self::new(self.jid.clone()) }.with_shares(self.shares().to_vec())
+    }
+
     /// The item as it would be without groups.
     pub(crate) fn without_shares(&self) -> Self {
         let Some(own) = &self.extras.shared else { return self.clone() };
         let extras = RosterItemExtras {
             groups: own.groups.to_vec(),
             request: self.extras.request.clone(),
+            dormant_in: self.extras.dormant_in.clone(),
             shared: None,
         }
         .into();
@@ -151,9 +184,7 @@ impl RosterItem {
         let own_groups = extras.groups.clone().into();
         let shared =
             SharedRosterLayer { shares: shares.into(), name, groups: own_groups, subscription, is_listed };
-        let extras =
-            RosterItemExtras { groups, request: extras.request.clone(), shared: Some(Box::new(shared)) }
-                .into();
+        let extras = RosterItemExtras { groups, shared: Some(Box::new(shared)), ..(*extras).clone() }.into();
         let subscription = RosterSubscription { state: SubscriptionState::Both, approved: false };
         Self { jid, name: shown, subscription, is_listed: true, is_introduced, extras }
     }
@@ -172,6 +203,7 @@ impl RosterItem {
             approved: own.subscription.approved,
             request: own.extras.request.clone(),
             shares: self.shares().to_vec(),
+            dormant_in: own.extras.dormant_in.clone(),
         };
         stored::encode(&stored)
     }
@@ -186,7 +218,8 @@ impl RosterItem {
             stored.pending_in,
         )?;
         let jid = BareJid::parse(jid).ok()?;
-        let extras = RosterItemExtras { groups: stored.groups, request: stored.request, shared: None }.into();
+        let StoredRosterItem { groups, request, dormant_in, .. } = stored;
+        let extras = RosterItemExtras { groups, request, dormant_in, shared: None }.into();
         let own = Self {
             jid,
             name: stored.name,
@@ -203,9 +236,14 @@ impl RosterItem {
         self.is_listed || self.subscription.needs_item()
     }
 
+    /// True if the item is visible, or the contact has sent a request.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.is_visible() || self.subscription != RosterSubscription::default()
+    }
+
     /// True if the item has no content, and need not be stored.
     pub(crate) fn is_empty(&self) -> bool {
-        !self.is_visible() && self.subscription == RosterSubscription::default()
+        !self.is_in_use() && !self.is_dormant_colleague()
     }
 
     /// Writes the item as an `<item/>` of the query (RFC 6121 2.1.2).
@@ -286,7 +324,7 @@ impl Roster {
 
     /// The number of contacts that have only sent a request.
     pub(crate) fn request_count(&self) -> usize {
-        self.items.len() - self.visible_count()
+        self.items.iter().filter(|item| item.is_in_use() && !item.is_visible()).count()
     }
 
     /// All items, sorted by address.

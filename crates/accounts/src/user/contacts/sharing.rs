@@ -2,11 +2,12 @@
 
 use super::rfc_6121_presence::bare_presence;
 use super::rfc_6121_subscription::SubscriptionState;
-use super::roster::SharedGroupEntry;
+use super::roster::{RosterItem, SharedGroupEntry};
 use crate::user::{AccountFact, User};
 use std::collections::BTreeMap;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::node_model::item::NODES;
+use stentor_entity_core::protocol::groups::GroupUpdate;
 use stentor_xmpp::{BareJid, PresenceType};
 
 /// The id of the probe by which an account says that the recipient was put on its roster.
@@ -14,59 +15,80 @@ pub(super) const INTRODUCTION_PROBE_ID: &str = "grouped";
 /// The id of the probe by which the recipient of that probe asks for presence in return.
 pub(super) const RETURN_PROBE_ID: &str = "grouped-too";
 
-/// The contacts that one source gives to an account.
-pub(crate) struct SharedContacts<'a> {
-    pub id: &'a str,
-    /// The roster group in which the contacts appear.
-    pub label: &'a str,
-    /// Their localparts and names.
-    pub contacts: &'a [(String, Option<String>)],
+/// What one group contributes to the item of another member.
+#[derive(Clone, PartialEq, Eq)]
+enum GroupShare {
+    None,
+    /// One of the two is dormant.
+    Dormant,
+    Visible(SharedGroupEntry),
+}
+
+impl GroupShare {
+    fn of(item: &RosterItem, group: &str) -> Self {
+        match item.shares().iter().find(|entry| *entry.id == *group) {
+            Some(entry) => Self::Visible(entry.clone()),
+            None if item.is_dormant_in(group) => Self::Dormant,
+            None => Self::None,
+        }
+    }
 }
 
 impl User {
-    /// Makes the roster have exactly these contacts of the group. Returns the number of contacts that do not fit.
-    pub(crate) fn share_contacts(
-        &mut self,
-        now: Now,
-        sharing: SharedContacts<'_>,
-        effects: &mut Effects,
-    ) -> usize {
-        let SharedContacts { id, label, contacts } = sharing;
+    /// Gives the roster the contacts of a group's update. Returns the number of contacts that do not fit.
+    pub(crate) fn share_contacts(&mut self, now: Now, update: &GroupUpdate, effects: &mut Effects) -> usize {
         let version = self.roster.version;
-        let mut wanted: BTreeMap<&str, Option<&str>> =
-            contacts.iter().map(|(local, name)| (local.as_str(), name.as_deref())).collect();
-        let entry = |name: Option<&str>| SharedGroupEntry {
-            id: id.into(),
-            label: label.into(),
-            name: name.map(Into::into),
-        };
-        let mut changes = Vec::new();
-        for item in self.roster.iter() {
-            let Some(given) = item.shares().iter().find(|entry| *entry.id == *id) else { continue };
-            match item.jid.local().and_then(|local| wanted.remove(local)) {
-                Some(name) if (&*given.label, given.name.as_deref()) == (label, name) => {}
-                name => changes.push((item.jid.clone(), name.map(entry))),
-            }
-        }
-        for (contact, entry) in changes {
-            self.share_contact(now, &contact, id, entry, effects);
-        }
-        let mut capacity = self.hosts.limits.roster_items_max.saturating_sub(self.roster.visible_count());
+        let mut changes = self.changed_shares(update);
+        // Contacts that go make room for new ones.
+        changes.sort_by_key(|(_, share)| matches!(share, GroupShare::Visible(_)));
+        let mut capacity = None;
         let mut missing = 0;
-        for (local, name) in wanted {
-            let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
-            let needed = usize::from(self.roster.get(&contact).is_none_or(|item| !item.is_visible()));
-            if needed > capacity {
-                missing += 1;
-                continue;
+        for (contact, share) in changes {
+            let is_new = self.roster.get(&contact).is_none_or(|item| !item.is_visible());
+            if is_new && matches!(share, GroupShare::Visible(_)) {
+                let limit = self.hosts.limits.roster_items_max;
+                let left = capacity.get_or_insert_with(|| limit.saturating_sub(self.roster.visible_count()));
+                if *left == 0 {
+                    missing += 1;
+                    continue;
+                }
+                *left -= 1;
             }
-            capacity -= needed;
-            self.share_contact(now, &contact, id, Some(entry(name)), effects);
+            self.share_contact(now, &contact, &update.id, share, effects);
         }
         if self.roster.version != version {
             self.put_roster_version(effects);
         }
         missing
+    }
+
+    /// The contacts to which the group contributes something else after this update.
+    fn changed_shares(&self, update: &GroupUpdate) -> Vec<(BareJid, GroupShare)> {
+        let id = &*update.id;
+        let label = update.membership.as_ref().map_or("", |membership| &membership.name);
+        let mut wanted: BTreeMap<&str, GroupShare> = match &update.removed {
+            Some(removed) => removed.iter().map(|local| (&**local, GroupShare::None)).collect(),
+            None => {
+                let shared = self.roster.iter().filter(|item| GroupShare::of(item, id) != GroupShare::None);
+                shared.filter_map(|item| Some((item.jid.local()?, GroupShare::None))).collect()
+            }
+        };
+        wanted.extend(update.dormant.iter().map(|local| (&**local, GroupShare::Dormant)));
+        for (local, name) in &update.contacts {
+            let name = name.as_deref().map(Into::into);
+            wanted.insert(
+                local,
+                GroupShare::Visible(SharedGroupEntry { id: id.into(), label: label.into(), name }),
+            );
+        }
+        let mut changes = Vec::new();
+        for (local, share) in wanted {
+            let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
+            if self.roster.get(&contact).map_or(GroupShare::None, |item| GroupShare::of(item, id)) != share {
+                changes.push((contact, share));
+            }
+        }
+        changes
     }
 
     /// Sets what one group contributes to the item of a contact, and updates presence accordingly.
@@ -75,14 +97,20 @@ impl User {
         now: Now,
         contact: &BareJid,
         id: &str,
-        entry: Option<SharedGroupEntry>,
+        share: GroupShare,
         effects: &mut Effects,
     ) {
-        let own = self.roster.own_item(contact);
+        let mut own = self.roster.own_item(contact);
+        own.set_dormant_in(id, share == GroupShare::Dormant);
         let before = self.roster.shares(contact);
-        let mut shares: Vec<SharedGroupEntry> =
-            before.iter().filter(|other| *other.id != *id).cloned().chain(entry).collect();
+        let mut shares: Vec<_> = before.iter().filter(|other| *other.id != *id).cloned().collect();
+        if let GroupShare::Visible(entry) = share {
+            shares.push(entry);
+        }
         shares.sort_by(|one, other| one.id.cmp(&other.id));
+        if shares == before {
+            return self.replace_silently(now, own.with_shares(shares), effects);
+        }
         let state = own.subscription.state;
         let was_shared = !before.is_empty();
         let is_shared = !shares.is_empty();
@@ -106,7 +134,7 @@ impl User {
         let was_mutual = self.is_mutual(contact);
         let mut item = self.roster.own_item(contact);
         if self.roster.get(contact).is_none_or(|known| !known.is_visible()) && !name.is_empty() {
-            item.name = Some(name.into());
+            item.name.get_or_insert(name.into());
         }
         item.is_listed = true;
         item.subscription.state = SubscriptionState::Both;

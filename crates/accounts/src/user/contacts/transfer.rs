@@ -31,11 +31,8 @@ pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, Transf
 impl User {
     /// Removes all contacts and requests. The entries from shared groups stay.
     pub(crate) fn clear_contacts(&mut self, now: Now, effects: &mut Effects) {
-        for jid in Vec::from_iter(self.roster.iter().map(|item| item.jid.clone())) {
-            match self.roster.shares(&jid) {
-                [] => self.delete_item(now, &jid, effects),
-                _ => self.change_item(now, RosterItem::new(jid), false, effects),
-            }
+        for item in Vec::from_iter(self.roster.iter().map(RosterItem::cleared)) {
+            self.replace_silently(now, item, effects);
         }
     }
 

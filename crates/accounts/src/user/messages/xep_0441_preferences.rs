@@ -148,7 +148,9 @@ impl User {
             _ if is_listed(&preferences.always) => true,
             DefaultArchiveMode::Always => true,
             DefaultArchiveMode::Never => false,
-            DefaultArchiveMode::Roster => self.roster.get(&bare).is_some_and(|item| item.is_visible()),
+            DefaultArchiveMode::Roster => {
+                self.roster.get(&bare).is_some_and(|item| item.is_visible() || item.is_dormant_colleague())
+            }
         }
     }
 }
