@@ -84,7 +84,7 @@ pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entity_core::account_model::status::SelfRemovalError;
 pub use stentor_entity_core::names;
 pub use stentor_jobs::{ControlError, ControlErrorKind};
-use stentor_jobs::{certificates, domains, groups, members, providers, registry, requests, walk};
+use stentor_jobs::{certificates, domains, groups, log_pages, members, providers, registry, requests, walk};
 pub use stentor_runtime::PasswordOrigin;
 pub use submit::SubmissionResult;
 pub use target::OperationTarget;

@@ -144,9 +144,6 @@ pub const FULL_QUEUES_MAX: usize = 1_000;
 /// Messages of a spammer whose retraction one room announces.
 pub const RETRACTIONS_MAX: u64 = 100;
 
-/// Log entries that an export or an erasure reads at once.
-pub const LOG_PAGE_SIZE: u32 = 200;
-
 /// Entries at the end of a room's log that are searched for messages outside the archive. A room without an archive
 /// keeps 1,000 messages and its history.
 pub const UNARCHIVED_ENTRIES_MAX: usize = 2_000;

@@ -24,9 +24,21 @@ pub(crate) const GROUP_ADDITION_BATCH_SIZE: usize = 1_000;
 pub(crate) const GROUP_HEALTH_DOMAINS_MAX: usize = 100;
 /// Addresses that are tried for the room of a directory's new group. If all are taken, it has no room.
 pub(crate) const GROUP_ROOMS_TRIED_MAX: usize = 100;
+
+/// Log entries that an export, an erasure or a job reads at once.
+pub(crate) const LOG_PAGE_SIZE: u32 = 200;
+
+/// How often a member checks whether the authors of rooms have to be recorded. Once they are, that reads nothing.
+pub(crate) const ROOM_AUTHORS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Accounts that are told at once in which rooms they have written.
+pub(crate) const CONCURRENT_AUTHORS_MAX: usize = 32;
+
+/// The pause after a failed search for the authors of rooms, which then begins anew.
+pub(crate) const ROOM_AUTHORS_RETRY_DELAY: Duration = Duration::from_secs(600);
+
 /// The least time between two writes of the time for expiry to a database that may sleep.
 pub(crate) const EXPIRY_TIME_SLEEP: Duration = Duration::from_secs(24 * 3_600);
-
 
 /// How often each member advances its time for expiry, and reads the stored one.
 pub(crate) const EXPIRY_TIME_INTERVAL: Duration = Duration::from_secs(15);

@@ -18,6 +18,7 @@ pub(crate) mod scripts;
 pub(crate) mod subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
+pub(crate) mod written_rooms;
 pub(crate) mod xep_0065_proxy;
 pub(crate) mod xep_0452_mentions;
 
@@ -46,6 +47,8 @@ macro_rules! each_of_account {
             webhooks::AccountWebhooks,
             xep_0065_proxy::BytestreamProxyListener,
             xep_0452_mentions::AccountMentions,
+            // Last, since it reads what the others send.
+            written_rooms::WrittenRooms,
         )
     };
 }

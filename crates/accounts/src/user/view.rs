@@ -13,7 +13,8 @@ use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, EntityKey, LogId, Now, QueryResult, ResourceProperties, RoomCursors, StoreQuery,
+    Effects, EntityEvent, EntityKey, LogId, Now, OutgoingEffect, QueryResult, ResourceProperties,
+    RoomCursors, StoreQuery,
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::account_model::collection::SUBSCRIPTIONS;
@@ -315,6 +316,17 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
     /// Gives the roster the contacts of a group's update. Returns the number of contacts that do not fit.
     pub(crate) fn share_contacts(&mut self, update: &GroupUpdate) -> usize {
         self.user.share_contacts(self.now, update, self.out.effects)
+    }
+
+    /// The stanzas that this event has sent to rooms of this server so far.
+    pub(crate) fn sent_to_rooms(&self) -> impl Iterator<Item = (&BareJid, &Stanza)> {
+        self.out.effects.outgoing().iter().filter_map(|effect| match effect {
+            OutgoingEffect::Event(EntityKey::Room(room), EntityEvent::Relay(stanza)) => Some((room, stanza)),
+            OutgoingEffect::Event(EntityKey::Room(room), EntityEvent::Forward(forward)) => {
+                Some((room, &forward.stanza))
+            }
+            _ => None,
+        })
     }
 
     /// True if one of the account's groups is restricted.

@@ -1,17 +1,49 @@
 //! Finds what a person has written in rooms, for an export or an erasure. It reads the store, and loads no room.
 
 use futures_util::future::try_join_all;
-use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, LogRow, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::collection::WRITTEN_ROOMS;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_xmpp::BareJid;
 
 use super::ban::may_have_messages;
-use crate::limits::{LOG_PAGE_SIZE, UNARCHIVED_ENTRIES_MAX};
+use crate::limits::{UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
+use crate::log_pages::LogPages;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
-/// The rooms of a host, or of all hosts, that may have messages of the account. The account does not know the rooms
-/// that it has left, so each room is probed, as for a ban.
+/// The rooms of a host, or of all hosts, in which an existing account may have written.
+pub(super) async fn written_rooms(
+    context: &AdminContext,
+    caller: &Caller,
+    scope: Option<&str>,
+    account: &BareJid,
+) -> OperationResult<Vec<EntityKey>> {
+    if !context.are_room_authors_recorded().await? {
+        return rooms_of(context, caller, scope, account).await;
+    }
+    let (owner, hosts) = (EntityKey::User(account.clone()), context.hosts());
+    let is_in_scope = |room: &BareJid| match scope {
+        Some(host) => hosts.muc_domain(host) == Some(room.domain()),
+        None => hosts.is_room_service(room.domain()),
+    };
+    let mut rooms = Vec::new();
+    let mut after = None;
+    loop {
+        let query = StoreQuery::Records { collection: WRITTEN_ROOMS, after, limit: WALK_PAGE_SIZE as u32 };
+        let mut results = context.read_with_retry(&owner, vec![query]).await?;
+        let Some(QueryResult::Records(records)) = results.pop() else { return Err(ControlError::failed()) };
+        let page = records.iter().filter_map(|record| BareJid::parse(&record.key).ok());
+        rooms.extend(page.filter(is_in_scope).map(EntityKey::Room));
+        after = records.get(WALK_PAGE_SIZE - 1).map(|last| last.key.clone());
+        if after.is_none() {
+            return Ok(rooms);
+        }
+    }
+}
+
+/// The rooms of a host, or of all hosts, that may have anything of a person. Each room is probed, as for a ban: a
+/// removed account has no records, and an earlier account with its name had others.
 pub(super) async fn rooms_of(
     context: &AdminContext,
     caller: &Caller,
@@ -57,37 +89,4 @@ pub(super) async fn for_each_message(
         }
     }
     Ok(())
-}
-
-/// Reads a log from its newest entry to its oldest.
-pub(super) struct LogPages<'a> {
-    context: &'a AdminContext,
-    owner: &'a EntityKey,
-    contact: Option<Box<str>>,
-    /// `None` after the last page.
-    before: Option<LogId>,
-}
-
-impl<'a> LogPages<'a> {
-    /// The entries with this contact, or all.
-    pub(super) fn new(context: &'a AdminContext, owner: &'a EntityKey, contact: Option<Box<str>>) -> Self {
-        Self { context, owner, contact, before: Some(LogId::END) }
-    }
-
-    /// The next page. `None` at the end.
-    pub(super) async fn next_page(&mut self) -> OperationResult<Option<Vec<LogRow>>> {
-        let Some(before) = self.before else { return Ok(None) };
-        let contact = self.contact.clone();
-        let query = StoreQuery::LogBetween {
-            contact,
-            after: LogId(0),
-            before,
-            is_backward: true,
-            limit: LOG_PAGE_SIZE,
-        };
-        let mut results = self.context.read_with_retry(self.owner, vec![query]).await?;
-        let Some(QueryResult::Log(rows)) = results.pop() else { return Err(ControlError::failed()) };
-        self.before = rows.get(LOG_PAGE_SIZE as usize - 1).map(|last| last.id);
-        Ok(Some(rows))
-    }
 }

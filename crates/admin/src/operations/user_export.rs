@@ -16,7 +16,7 @@ use stentor_xmpp::BareJid;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use super::authored_messages::{for_each_message, rooms_of};
+use super::authored_messages::{for_each_message, written_rooms};
 use super::transfer;
 use crate::inputs::AccountJid;
 use crate::limits::{CONCURRENT_EXPORTS_MAX, EXPORT_BYTES_MAX};
@@ -78,7 +78,7 @@ impl Operation for Export {
             spool = add_records(spool, owner.clone(), page.pieces).await?;
         }
         let predecessor = context.administration.removed_until(self.jid.0.clone()).await;
-        for room in rooms_of(context, caller, scope.as_deref(), &self.jid).await? {
+        for room in written_rooms(context, caller, scope.as_deref(), &self.jid).await? {
             let messages = room_messages(context, &room, &self.jid, predecessor, &mut size).await?;
             spool = add_records(spool, TransferOwner::Room(room.jid().to_string()), messages).await?;
         }

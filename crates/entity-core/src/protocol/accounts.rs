@@ -183,7 +183,21 @@ elements! { "urn:stentor:directed:1";
 
 as_json! { "urn:stentor:memberships:1";
     ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
-    RecheckRooms = "recheck" -> (),
+    RecheckRooms = "recheck" -> (), RecordErasure = "erased" -> (), RecordWrittenRooms = "written" -> (),
+}
+
+/// Tells a host that a removed account is erased everywhere. From format level 7.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecordErasure {
+    /// The account's localpart.
+    pub name: String,
+}
+
+/// Tells an account, or a name without one, of rooms that have its messages. From format level 7.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct RecordWrittenRooms {
+    /// The rooms' addresses.
+    pub rooms: Vec<String>,
 }
 
 /// Lets all rooms to which the account belongs decide about it again.

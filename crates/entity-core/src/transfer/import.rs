@@ -4,12 +4,13 @@ use crate::node_model::{NodeRecord, address};
 use crate::protocol::{InternalElement, operators};
 use crate::stored;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use stentor_engine::{Collection, CommandReply, Effects, EntityCommand, EntityKey, LogId, Now};
 use stentor_transfer::{
     ImportBatch, ImportManifest, ImportProgress, ImportedOwner, ReimportDelta, TransferMessage,
     TransferOwner, TransferRecord, TransferRecordKind,
 };
-use stentor_xmpp::{BareJid, Stanza};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The name of the record [`ImportState`].
 pub const IMPORT_RECORD: &str = "transfer";
@@ -185,6 +186,16 @@ pub fn request_from_json(json: String) -> Option<EntityCommand> {
     let ns = ImportBatch::NAMESPACE;
     let request = format!("<iq type='set' id='{name}'><{name} xmlns='{ns}'><![CDATA[{json}]]></{name}></iq>");
     Stanza::parse(&request).ok().map(EntityCommand::Request)
+}
+
+/// The authors of the messages in the batch that a command delivers to a room.
+pub fn authors_in(request: &EntityCommand) -> BTreeSet<BareJid> {
+    let EntityCommand::Request(stanza) = request else { return BTreeSet::new() };
+    let author = |record: &TransferRecord| match record {
+        TransferRecord::Message(message) => Some(Jid::parse(message.author.as_deref()?).ok()?.into_bare()),
+        _ => None,
+    };
+    ImportBatch::from_stanza(stanza).iter().flat_map(|batch| &batch.pieces).filter_map(author).collect()
 }
 
 /// The progress in the response to a [`request`], and whether the entity has stored the batch without warnings. `None`

@@ -15,8 +15,8 @@ mod previous_run;
 pub use credentials::parse_credentials;
 pub use export::{ExportStage, export_page, export_queries, omitted_script_data, stanza_text};
 pub use import::{
-    IMPORT_RECORD, ImportNotes, ImportResult, ImportState, ImportWarning, Importer, handle_request,
-    import_batch, invalid_address, owner_key, parse_progress, request, request_from_json,
+    IMPORT_RECORD, ImportNotes, ImportResult, ImportState, ImportWarning, Importer, authors_in,
+    handle_request, import_batch, invalid_address, owner_key, parse_progress, request, request_from_json,
 };
 pub use messages::{alias_of, append_entry, parse_message};
 pub use previous_run::{

@@ -22,6 +22,11 @@ pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) 
         let jid = plan.account(number);
         let owner = SeedOwner('u', &jid);
         backup.write_record(owner, "account", "credentials", &keys)?;
+        if options.format_level >= super::rooms::AUTHORS_LEVEL {
+            for room in super::rooms::written_by(plan, number) {
+                backup.write_record(owner, "written", &room, "{}")?;
+            }
+        }
         if number < plan.active_accounts() {
             let mut contacts = contacts(plan, number);
             contacts.iter().try_for_each(|contact| backup.write_record(owner, "roster", contact, MUTUAL))?;

@@ -63,7 +63,7 @@ pub(crate) struct SeedArgs {
     #[arg(long, value_enum, value_delimiter = ',', default_value = "sha-1,sha-256,sha-512")]
     keys: Vec<SeedKeyHash>,
     /// The format level of the restored store. Earlier releases of Stentor need a lower one
-    #[arg(long, value_name = "LEVEL", default_value_t = 6, value_parser = clap::value_parser!(u32).range(2..=7))]
+    #[arg(long, value_name = "LEVEL", default_value_t = 7, value_parser = clap::value_parser!(u32).range(2..=7))]
     format_level: u32,
     /// Print no progress
     #[arg(long)]
@@ -108,6 +108,7 @@ impl SeedArgs {
         let mut backup = SeedBackupWriter::begin(output, self.format_level, self.quiet)?;
         nodes::write(&plan, &mut backup)?;
         rooms::write(&plan, &mut backup)?;
+        rooms::write_authors_record(&plan, &mut backup)?;
         nodes::write_directory(&plan, &mut backup)?;
         rooms::write_directory(&plan, &mut backup)?;
         accounts::write(&plan, &mut backup)?;

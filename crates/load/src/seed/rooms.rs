@@ -1,5 +1,6 @@
 //! The rooms of a data set, and their directory. The account with a room's number owns it.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use super::SeedPlan;
@@ -7,6 +8,8 @@ use super::backup::{SeedBackupWriter, SeedMessage, SeedOwner, hex, random};
 
 /// The number of people who have written in an active room.
 const WRITERS: u32 = 5;
+/// The first format level at which accounts know the rooms in which they have written.
+pub(super) const AUTHORS_LEVEL: u32 = 7;
 const LISTING: &str = r#"{"is_public":true,"is_open":true}"#;
 /// The directory also lists rooms by their number of occupants, which it counts down from this.
 const EMPTY_RANK: u32 = 99_999;
@@ -41,6 +44,26 @@ pub(super) fn write(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) 
         backup.progress("rooms", number, plan.options.rooms);
     }
     Ok(())
+}
+
+/// The rooms in which the account with this number may have written.
+pub(super) fn written_by(plan: &SeedPlan, number: u32) -> BTreeSet<String> {
+    let accounts = plan.options.accounts;
+    let first_rooms = (0..WRITERS).map(|writer| (number + accounts - writer % accounts) % accounts);
+    let rooms = first_rooms.flat_map(|first| (first..plan.options.rooms).step_by(accounts as usize));
+    rooms.map(|room| address(plan, room)).collect()
+}
+
+/// Says that the accounts have [their rooms](written_by), so that the server does not search all rooms at its start.
+pub(super) fn write_authors_record(
+    plan: &SeedPlan,
+    backup: &mut SeedBackupWriter<impl Write>,
+) -> io::Result<()> {
+    if plan.options.format_level < AUTHORS_LEVEL {
+        return Ok(());
+    }
+    let record = format!(r#"{{"v":1,"hosts":["{}"]}}"#, plan.options.domain);
+    backup.write_record(SeedOwner('s', "+admin@stentor.invalid"), "registry", "room-authors", &record)
 }
 
 pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stentor_admin::cli::{CliOutput, CliSession};
-use stentor_admin::operations::transfer;
+use stentor_admin::operations::{transfer, user_export};
 use stentor_import::{ImportOptions, ImportSource, OwnerImportPlan};
 
 use crate::domains::{PROFILE, assert_succeeds, change_file, stop};
@@ -183,6 +183,28 @@ fn send(server: &CheckedServer, json: &Value) -> Value {
 
 fn cli_session(server: &CheckedServer) -> CliSession {
     CliSession::new(server.folder().join("data/control.sock"), CliOutput { is_json: true })
+}
+
+/// The result of `user.export`, which no command calls.
+pub(crate) fn exported(server: &CheckedServer, jid: &str) -> String {
+    let export: user_export::Export = serde_json::from_value(json!({ "jid": jid })).unwrap();
+    cli_session(server).call(&export).unwrap().xml
+}
+
+#[test]
+fn export_of_a_person_has_their_imported_room_messages() {
+    let server = CheckedServer::start(&WEB);
+    let said = r#"from = "hall@rooms.example.org/Mask"; type = "groupchat""#;
+    let author = r#"{ { name = "item"; attr = { jid = "juliet@example.org/a" } }; name = "x"; attr = { xmlns = "http://jabber.org/protocol/muc#user" } };"#;
+    let files = [
+        ("example%2eorg/accounts/juliet.dat", format!("return {{ password = {PASSWORD:?} }}")),
+        ("rooms%2eexample%2eorg/config/hall.dat", "return { _data = { persistent = true } }".to_owned()),
+        ("rooms%2eexample%2eorg/muc_log/hall.list", item("said-1", 1, said, author)),
+    ];
+    run(&server, "import", &[], &folder_with(&server, &files));
+    let xml = exported(&server, "juliet@example.org");
+    assert!(xml.contains("text of said-1"), "{xml}");
+    stop(server);
 }
 
 /// The owners that a second run knows.

@@ -5,10 +5,11 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::json;
 
-use stentor_testkit::checked::{CheckedServer, address};
+use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::metrics::values;
 
+use crate::import::exported;
 use crate::released::{golden, on_data_of};
 
 const PREVIOUS: u8 = 6;
@@ -71,6 +72,20 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     fs::write(&backup, before).unwrap();
     let mut server = server.kill_and_restore(&backup);
     has_level(&server, PREVIOUS);
+    server.signal(Signal::TERM);
+    assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+/// Earlier releases did not record in which rooms a person has written.
+#[test]
+fn export_has_the_room_messages_from_before_the_upgrade() {
+    let (server, _receiver) = on_data_of("49ead88");
+    let exported = |server: &CheckedServer| exported(server, "alice@example.org").matches("said 1").count();
+    assert_eq!(exported(&server), 1);
+    server.run_json(&FINISH);
+    let mut server = server.kill_and_restart();
+    wait_for("the search", || server.log().concat().contains("recorded who has written in each room"));
+    assert_eq!(exported(&server), 1);
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));
 }

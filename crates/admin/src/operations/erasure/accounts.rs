@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 use super::erase_at;
 use super::rooms::{RoomIdentities, RoomIdentity};
 use crate::limits::ROOM_LOOKUPS_MAX;
-use crate::operations::authored_messages::LogPages;
+use crate::log_pages::LogPages;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationResult};
 

@@ -17,9 +17,10 @@ use stentor_http::UploadAdminError;
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use super::authored_messages::{LogPages, rooms_of};
+use super::authored_messages::rooms_of;
 use super::{files, reports};
 use crate::limits::{WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
+use crate::log_pages::LogPages;
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
 /// Disables the account, so that it writes nothing more, and retracts its messages in all rooms that the caller may
