@@ -2,7 +2,7 @@
 --
 --     options = { customers = "customers.example.org", backend = "backend@example.org" }
 
-written_for = "0.3"
+written_for = "0.4"
 
 function received(stanza, it)
     local sender = bare(stanza.from)

@@ -4,7 +4,7 @@
 --     role = "moderate"
 --     options = { seconds = 3600 }
 
-written_for = "0.3"
+written_for = "0.4"
 
 events = { "room.created" }
 

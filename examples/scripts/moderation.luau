@@ -4,7 +4,7 @@
 --     services = { moderation = "https://moderation.example.org/check" }
 --     on_failure = "allow"
 
-written_for = "0.3"
+written_for = "0.4"
 
 function sent(message, it)
     if not message.body then

@@ -1,6 +1,6 @@
 -- In its first week, an account may begin chats with five strangers an hour.
 
-written_for = "0.3"
+written_for = "0.4"
 
 function sent(message, it)
     if it.age > 7 * 86400 or it.is_contact or message.type == "groupchat" or not message.body then

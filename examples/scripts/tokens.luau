@@ -2,7 +2,7 @@
 --
 --     { "sub": "juliet", "room": "ball", "moderator": true }
 
-written_for = "0.3"
+written_for = "0.4"
 
 function room_enter(it)
     local claims = it.claims or {}

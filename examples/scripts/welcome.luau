@@ -3,7 +3,7 @@
 --     role = "administer"
 --     options = { contact = "support@example.org", room = "lobby@rooms.example.org" }
 
-written_for = "0.3"
+written_for = "0.4"
 
 events = { "account.created" }
 

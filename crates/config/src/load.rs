@@ -152,6 +152,7 @@ fn read(
     misnamed_variables::check(environment, &mut reader.diagnostics);
     let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
     config.add_default_profile();
+    webhook::correct_generated_version(&mut config, &root, text);
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
     if !reader.is_partial {

@@ -11,6 +11,7 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::rule::{ChoiceRule, IntegerRule, ListRule, OptionalRule, PathRule, TextRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
+use super::webhook::VERSIONS;
 use super::{Config, HostConfig, RegistrationPolicy};
 
 const PROVIDERS: &[(&str, LoginProviderKind)] = &[
@@ -45,6 +46,10 @@ impl ConfigSection for LoginSettings {
         live(
             "recheck_seconds",
             &FieldBinding(|settings: &mut Self| &mut settings.recheck_seconds, seconds(24 * 3_600)),
+        ),
+        live(
+            "written_for",
+            &FieldBinding(|settings: &mut Self| &mut settings.written_for, OptionalRule(VERSIONS)),
         ),
         live("ldap", &FieldBinding(|settings: &mut Self| &mut settings.ldap, SectionRule)),
         live("jwt", &FieldBinding(|settings: &mut Self| &mut settings.jwt, SectionRule)),

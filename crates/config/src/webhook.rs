@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::Config;
 use super::certificate::{FileChecker, FileSensitivity};
-use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::named_sections::{NamedSection, SectionNameRule};
@@ -77,7 +77,8 @@ const EVENTS: ListRule<ChoiceRule<WebhookEventKind>> =
     ListRule { item: ChoiceRule(WebhookEventKind::NAMED), min: 1, max: WebhookEventKind::NAMED.len() };
 pub(super) const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 120, unit: "seconds" };
-const VERSIONS: ChoiceRule<InterfaceVersion> = ChoiceRule(InterfaceVersion::NAMED);
+const COMMENT_OF_0_4: &str = "# Later releases keep sending the events that this release sends.";
+pub(super) const VERSIONS: ChoiceRule<InterfaceVersion> = ChoiceRule(InterfaceVersion::NAMED);
 const BATCH: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "events" };
 const BACKLOG: IntegerRule = IntegerRule { min: 64 << 10, max: 1 << 40, unit: "bytes" };
 
@@ -289,6 +290,21 @@ pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiag
     diagnostics
 }
 
+/// Corrects the `written_for` that `stentor init --for app` of 0.4.0 wrote. It is "0.3", which then meant the same as
+/// "0.4". Only the comment above it tells this file from one whose receiver was written for 0.3.0.
+pub(super) fn correct_generated_version(config: &mut Config, root: &ConfigTable, text: &str) {
+    for (index, webhook) in config.webhooks.iter_mut().enumerate() {
+        let node = root.get("webhook").and_then(|webhooks| webhooks.item(index)?.get("written_for"));
+        let Some(SourceLocation::File { line, .. }) = node.map(|node| &node.location) else { continue };
+        let comment = line.checked_sub(2).and_then(|above| text.lines().nth(above));
+        if webhook.written_for == Some(InterfaceVersion::V0_3)
+            && comment.map(str::trim) == Some(COMMENT_OF_0_4)
+        {
+            webhook.written_for = Some(InterfaceVersion::V0_4);
+        }
+    }
+}
+
 /// Reports a service domain in the `domains` filter of a webhook or a script. It would match nothing, since events
 /// name the host, and not its services.
 pub(super) fn check(config: &Config, root: &ConfigTable, reader: &mut ConfigReader) {
@@ -345,6 +361,14 @@ mod tests {
             assert!(message.contains(expected) && !message.contains("hidden"), "{message}");
         }
         assert!(parse(&url("http://[::1]:8000")).is_ok());
+    }
+
+    #[test]
+    fn file_that_0_4_has_generated_keeps_the_events_of_that_release() {
+        for (comment, expected) in [(COMMENT_OF_0_4, InterfaceVersion::V0_4), ("", InterfaceVersion::V0_3)] {
+            let config = parse(&format!("{WEBHOOK}{comment}\nwritten_for = \"0.3\"\n")).unwrap();
+            assert_eq!(config.webhooks[0].written_for, Some(expected));
+        }
     }
 
     #[test]

@@ -21,6 +21,7 @@ mod gate;
 mod handover;
 mod histogram;
 mod injected_bugs;
+mod interface_version;
 mod key;
 mod lane;
 mod level;
@@ -54,6 +55,7 @@ pub use handover::{
 };
 pub use histogram::Histogram;
 pub use injected_bugs::InjectedBugs;
+pub use interface_version::InterfaceVersion;
 pub use key::{EntityKey, Epoch, MemberId, SessionKey, Slot};
 pub use lane::{CommitOutcome, LaneScheduler, WriteBatch};
 pub use level::{FormatLevel, FormatLevelRange, LevelTooLowError};

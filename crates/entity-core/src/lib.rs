@@ -64,7 +64,6 @@ mod domains;
 pub mod footprint;
 pub mod groups;
 pub mod hosts;
-mod interface_version;
 pub mod names;
 pub mod node_model;
 pub mod protocol;
@@ -95,7 +94,7 @@ pub use hosts::{
     IceServers, InboundRoute, IqAccess, NamespaceDelegation, NodeLimits, PresenceAccess, PublicHttpConfig,
     RouteTarget, ServicesByHost, UserLimits,
 };
-pub use interface_version::InterfaceVersion;
 pub use node_model::options::node_option_range_warning;
 pub use stanza::xep_0004_forms;
 pub use stanza::xep_0452_mentions::mentioning_message;
+pub use stentor_engine::InterfaceVersion;

@@ -25,11 +25,8 @@ const CHANGED_HOOKS: [(ScriptHook, &[&str], &str); 3] = [
 
 /// The version with the name that a script has given in `written_for`.
 pub(crate) fn parse(name: &str) -> Result<InterfaceVersion, String> {
-    let found = InterfaceVersion::NAMED.iter().find(|(known, _)| *known == name);
-    found.map(|(_, version)| *version).ok_or_else(|| {
-        let known: Vec<_> = InterfaceVersion::NAMED.iter().map(|(name, _)| format!("{name:?}")).collect();
-        format!("written_for is {name:?}; allowed: {}", known.join(", "))
-    })
+    InterfaceVersion::from_name(name)
+        .ok_or_else(|| format!("written_for is {name:?}; allowed: {}", InterfaceVersion::allowed_names()))
 }
 
 /// The hooks whose change the script or its options mention. A word in a comment counts too, so a mistake is possible

@@ -6,6 +6,7 @@
 pub(crate) mod block_lists;
 pub(crate) mod components;
 pub(crate) mod conversations;
+pub(crate) mod erased_names;
 pub(crate) mod groups;
 pub(crate) mod membership_notices;
 pub(crate) mod memberships;
@@ -47,6 +48,7 @@ macro_rules! each_of_account {
             webhooks::AccountWebhooks,
             xep_0065_proxy::BytestreamProxyListener,
             xep_0452_mentions::AccountMentions,
+            erased_names::ErasedNames,
             // Last, since it reads what the others send.
             written_rooms::WrittenRooms,
         )

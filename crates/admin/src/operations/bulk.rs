@@ -50,6 +50,10 @@ pub struct Bulk {
     #[arg(long)]
     #[serde(default)]
     pub dry_run: bool,
+    /// Count the row of a deleted account that can still be restored as existing, instead of as bad
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_deleted: bool,
 }
 
 /// The result of a CSV import.
@@ -150,6 +154,7 @@ impl Operation for Bulk {
         let changed =
             ChangedAccounts { host: self.host.is_some().then(|| host.clone()), ..ChangedAccounts::default() };
         let Self { file, dry_run, .. } = self;
+        let skips_deleted = self.skip_deleted || caller.is_before_0_4();
         let sheet =
             tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text, SheetKind::Accounts)).await;
         let AccountSheet { rows, account_column, has_passwords, ignored, .. } =
@@ -204,6 +209,7 @@ impl Operation for Bulk {
                     Err(problem) => report.add_bad(BadRow { line: row.line, jid: shown, problem }),
                 }
             }
+            let good = report.skip_deleted(context, good, skips_deleted).await?;
             let accounts = report.create(context, caller, good).await?;
             report.add_details(context, caller, &accounts, &mut groups).await?;
             caller.report_progress(format!(
@@ -435,16 +441,19 @@ impl BulkReport {
         Ok(())
     }
 
-    /// Returns the rows that do not name a deleted account, and reports the others.
+    /// Returns the rows that do not name a deleted account, and counts the others as existing or as bad.
     async fn skip_deleted<'a>(
         &mut self,
         context: &AdminContext,
         rows: Vec<(&'a SheetRow, BareJid)>,
+        count_as_existing: bool,
     ) -> OperationResult<Vec<(&'a SheetRow, BareJid)>> {
         let deletions = try_join_all(rows.iter().map(|(_, jid)| context.pending_deletion(jid))).await?;
         let mut others = Vec::new();
         for ((row, jid), deletion) in rows.into_iter().zip(deletions) {
-            if deletion.is_some() {
+            if deletion.is_some() && count_as_existing {
+                self.existing += 1;
+            } else if deletion.is_some() {
                 self.add_bad(BadRow {
                     line: row.line,
                     jid: Some(jid.to_string()),
@@ -465,7 +474,6 @@ impl BulkReport {
         caller: &Caller,
         rows: Vec<(&'a SheetRow, BareJid)>,
     ) -> OperationResult<Vec<(&'a SheetRow, BareJid)>> {
-        let rows = self.skip_deleted(context, rows).await?;
         let found = try_join_all(rows.iter().map(|(_, jid)| exists(context, jid))).await?;
         let new: Vec<_> =
             rows.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(row, _)| row).collect();

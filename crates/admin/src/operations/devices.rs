@@ -28,8 +28,8 @@ pub struct List {
 /// A device: an installation of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeviceEntry {
-    /// The id that the device chose. A client that does not identify its installation has `/` and its resource if it
-    /// gets push notifications, and otherwise `null`.
+    /// The id that the device chose. A client that does not identify its installation has an id that begins with `/` and
+    /// its resource if it gets push notifications, and otherwise `null`.
     pub id: Option<String>,
     /// The name of the program.
     pub software: Option<String>,
@@ -105,9 +105,12 @@ impl Operation for Remove {
         OperationTarget::account(&self.jid).detail(self.id.clone())
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let Self { jid, id } = self;
         let known = known(context, &jid).await?;
+        // The account knows a registration by its name.
+        let mut registrations = known.iter().flat_map(|(_, resources)| &resources.registrations);
+        let id = registrations.find(|(own, _)| *own == id).map_or(id, |(_, name)| name.clone());
         let ids = known.iter().filter_map(|(device, _)| device.id.as_deref());
         let aliases = known.iter().flat_map(|(_, resources)| &resources.push_ids).map(String::as_str);
         let meant = matching_ids(ids.chain(aliases), &id);
@@ -124,7 +127,9 @@ impl Operation for Remove {
                 )));
             }
         };
-        context.send_request(&jid, RemoveDevice { id: whole.into() }).await?;
+        context
+            .send_request(&jid, RemoveDevice { id: whole.into(), keeps_moved_push: caller.is_before_0_4() })
+            .await?;
         Done::OK
     }
 
@@ -173,8 +178,10 @@ struct DeviceResources {
     suffix: String,
     /// The resources that the device has chosen.
     chosen: Vec<String>,
-    /// The ids that its push registrations have by themselves. `push.register` returns one before the first login.
+    /// The names of its push registrations, as ids. A name means whichever device has it now.
     push_ids: Vec<String>,
+    /// The [id](push::PushEntry::id) of each registration that has one, with its entry in `push_ids`.
+    registrations: Vec<(String, String)>,
 }
 
 impl DeviceResources {
@@ -219,25 +226,21 @@ async fn known(
     jid: &BareJid,
 ) -> OperationResult<Vec<(DeviceEntry, DeviceResources)>> {
     let mut devices = installations(context, jid).await?;
-    for push::PushEntry { resource, tag, age_seconds, .. } in push::registrations(context, jid).await? {
-        let id = format!("{RESOURCE_ID_PREFIX}{}", tag.as_ref().unwrap_or(&resource));
-        match devices.iter_mut().find(|(_, resources)| resources.contains(&resource)) {
-            Some((device, resources)) => {
-                // A client has a second registration for calls.
-                if !device.push_resources.contains(&resource) {
-                    device.push_resources.push(resource);
-                }
-                resources.push_ids.push(id);
-            }
-            None => {
-                let push_resources = vec![resource.clone()];
-                let device =
-                    DeviceEntry { id: Some(id.clone()), push_resources, ..unidentified_device(age_seconds) };
-                let resources =
-                    DeviceResources { suffix: String::new(), chosen: vec![resource], push_ids: vec![id] };
-                devices.push((device, resources));
-            }
+    for push::PushEntry { id, resource, tag, age_seconds, .. } in push::registrations(context, jid).await? {
+        let name = format!("{RESOURCE_ID_PREFIX}{}", tag.as_ref().unwrap_or(&resource));
+        if !devices.iter().any(|(_, resources)| resources.contains(&resource)) {
+            let id = id.clone().or_else(|| Some(name.clone()));
+            let resources = DeviceResources { chosen: vec![resource.clone()], ..DeviceResources::default() };
+            devices.push((DeviceEntry { id, ..unidentified_device(age_seconds) }, resources));
         }
+        let holder = devices.iter_mut().find(|(_, resources)| resources.contains(&resource));
+        let Some((device, resources)) = holder else { continue };
+        // A client has a second registration for calls.
+        if !device.push_resources.contains(&resource) {
+            device.push_resources.push(resource);
+        }
+        resources.registrations.extend(id.map(|id| (id, name.clone())));
+        resources.push_ids.push(name);
     }
     Ok(devices)
 }
@@ -263,6 +266,7 @@ async fn installations(
             DeviceResources {
                 suffix: resource,
                 push_ids: Vec::new(),
+                registrations: Vec::new(),
                 chosen: chosen.into_iter().map(|choice| choice.resource).collect(),
             },
         )

@@ -1,9 +1,11 @@
 //! `stentor check push`: diagnoses why no push notifications reach the devices of an account.
 
 use clap::Args;
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
+use stentor_entity_core::protocol::accounts::RESOURCE_ID_PREFIX;
 use stentor_xml::{ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, Jid, ns};
 
@@ -31,6 +33,8 @@ pub struct PushEntry {
     pub resource: String,
     /// The `resource` that was given to `push.register`, if the client uses it as its Bind 2 tag.
     pub tag: Option<String>,
+    /// For a registration by `push.register`: an id for `client.remove`, which never means another device's token.
+    pub id: Option<String>,
     /// The client's push service.
     pub service: String,
     /// The client's state: `connected`, `resumable` or `away`.
@@ -103,10 +107,27 @@ pub(super) async fn registrations(
     Ok(list.iter().flat_map(|list| list.children()).map(push).collect())
 }
 
+/// The name of a registration for which the backend has given no resource. `digest` is that of the device's token.
+pub(super) fn default_name(digest: &str) -> String {
+    format!("push-{digest:.12}")
+}
+
+/// An id that depends on the device's token, whose SHA-256 is `hash`. A default name does so by itself.
+fn registration_id(name: &str, hash: &str) -> String {
+    let digest = HEXLOWER.encode(&BASE64URL_NOPAD.decode(hash.as_bytes()).unwrap_or_default());
+    if name == default_name(&digest) {
+        format!("{RESOURCE_ID_PREFIX}{name}")
+    } else {
+        format!("{RESOURCE_ID_PREFIX}{name}~{hash:.12}")
+    }
+}
+
 fn push(item: ElementRef<'_>) -> PushEntry {
     let since = |name| item.attribute(name)?.parse().ok().map(age);
     let text = |name| item.attribute(name).unwrap_or_default().to_owned();
+    let name = item.attribute("tag").or(item.attribute("resource")).unwrap_or_default();
     PushEntry {
+        id: item.attribute("device").map(|hash| registration_id(name, hash)),
         resource: text("resource"),
         tag: item.attribute("tag").map(str::to_owned),
         service: text("service"),

@@ -108,7 +108,7 @@ impl Operation for Register {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<DeviceEntry> {
-        let name = self.resource.clone().unwrap_or_else(|| format!("push-{:.12}", digest(&self.device)));
+        let name = self.resource.clone().unwrap_or_else(|| super::push::default_name(&digest(&self.device)));
         let client = self.jid.with_resource(&name);
         let client = client.map_err(|why| ControlError::bad_request(format!("invalid resource: {why}")))?;
         let resource = client.resource().to_owned();

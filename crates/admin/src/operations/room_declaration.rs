@@ -14,6 +14,7 @@ use stentor_entity_core::protocol::declarations::{
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
 
+use super::erasure;
 use super::room_members::{RoomMemberState, UnsubscribedReason, settled_members};
 use super::room_settings::{
     AFFILIATION_SETTINGS, SettingAssignment, changes, check_setting_names, check_setting_values,
@@ -202,7 +203,7 @@ impl Operation for Set {
         let declared =
             declared.ok_or_else(|| ControlError::unexpected("the room did not confirm its settings"))?;
         let mut warnings = room_warnings(&declaration, &declared);
-        let mut members = settled_members(context, &self.room, named).await?;
+        let mut members = settled_members(context, caller, &self.room, named).await?;
         for member in &mut members {
             if erased.contains(&member.jid) {
                 member.reason = Some(UnsubscribedReason::NoAccount);
@@ -263,8 +264,8 @@ fn room_warnings(declaration: &RoomDeclaration, declared: &RoomDeclared) -> Vec<
 /// A person for the room, with the name in their profile. A limited caller must learn nothing about the accounts of
 /// another domain.
 ///
-/// `None` for an erased account. A backend that repeats its list of members would bring the address back into the room
-/// and its events, and the next owner of the name would inherit the membership.
+/// `None` for a person who was erased everywhere. A backend that repeats its list of members would bring the address
+/// back into the room and its events, and the next owner of the name would inherit the membership.
 async fn declare(
     context: &AdminContext,
     caller: &Caller,
@@ -280,7 +281,7 @@ async fn declare(
     }
     let profile = if is_local { context.profile_summary(&jid).await? } else { None };
     let has_no_account = is_local && profile.is_none();
-    if has_no_account && context.administration.removed_until(jid.clone()).await == Some(u64::MAX) {
+    if has_no_account && !caller.is_before_0_4() && erasure::may_be_erased(context, &jid).await? {
         return Ok(None);
     }
     let default_nick = match (&person.nickname, profile) {

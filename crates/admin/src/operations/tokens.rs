@@ -3,6 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::{FormatLevel, InterfaceVersion};
 
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
@@ -31,6 +32,10 @@ pub struct Create {
     #[arg(long)]
     #[schemars(range(min = 1, max = TOKEN_DAYS_MAX))]
     pub days: Option<u16>,
+    /// The release for which the token's program was written, such as 0.3. It keeps that release's results [default: the newest]
+    #[arg(long, value_name = "RELEASE")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_for: Option<String>,
 }
 
 fn reader() -> AdminRole {
@@ -76,10 +81,23 @@ impl Operation for Create {
                 "a token must expire after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
+        if let Some(name) = &self.written_for {
+            if InterfaceVersion::from_name(name).is_none() {
+                let allowed = InterfaceVersion::allowed_names();
+                return Err(ControlError::bad_request(format!(
+                    "written_for is {name:.64?}; allowed: {allowed}"
+                )));
+            }
+            let level = context.administration.level();
+            level
+                .require(FormatLevel::NEWEST, "a token's written_for")
+                .map_err(ControlError::not_configured)?;
+        }
         let domain = limit(context, caller, self.domain)?;
         let (mut token, text) = ApiToken::new(self.name, self.role, domain, &context.hosts().domains)?;
         let wanted = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
         token.expires = wanted.into_iter().chain(caller.expires).min();
+        token.written_for = self.written_for;
         context.store_token(&token).await?;
         Ok(CreatedToken { id: token.id, token: text, expires: token.expires.map(AdminContext::timestamp) })
     }
@@ -123,6 +141,8 @@ pub struct TokenEntry {
     pub id: String,
     /// The token's name.
     pub name: String,
+    /// The release that the token declares.
+    pub written_for: Option<String>,
     /// The token's role.
     pub role: AdminRole,
     /// The domain to which the token is limited.
@@ -164,6 +184,7 @@ impl Operation for List {
         let entries = tokens.into_iter().map(|token| TokenEntry {
             id: token.id,
             name: token.name,
+            written_for: token.written_for,
             role: token.role,
             domain: token.domain,
             created: AdminContext::timestamp(token.created),

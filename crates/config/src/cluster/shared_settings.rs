@@ -36,7 +36,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
          rooms_domain room_creators lock_new_rooms replay_read_messages pubsub pubsub_domain mechanisms",
         "certificate key acme see_other_host",
     ),
-    section("host.login", "provider authority recheck_seconds", "timeout_seconds calls_max"),
+    section("host.login", "provider authority recheck_seconds", "timeout_seconds calls_max written_for"),
     section(
         "host.login.ldap",
         "servers starttls bind_dn base preset user_filter disabled_filter name_attribute name_suffix id_attribute \
@@ -155,6 +155,10 @@ impl SharedSettings {
             {
                 let mut lines: Vec<_> = parts.iter().map(describe_part).collect();
                 lines.sort_unstable();
+                // Members of 0.4.0 report "0.4" as "0.3", which would be a warning during each rolling upgrade.
+                if value.key == "webhook.written_for" {
+                    lines = lines.iter().map(|line| line.replace("0.4", "0.3")).collect();
+                }
                 digests.insert(value.name, digest(lines));
             }
         }

@@ -16,4 +16,6 @@ pub use disabled::{DISABLED, DisabledBy, DisabledRecord, PendingDeletion};
 pub use external::{EXTERNAL, ExternalIdentity};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};
-pub use removed::{REMOVED, UploadCleanup, is_issued_before_removal, is_name_reserved, removed_name_query};
+pub use removed::{
+    NOT_ERASED, REMOVED, UploadCleanup, is_issued_before_removal, is_name_reserved, removed_name_query,
+};

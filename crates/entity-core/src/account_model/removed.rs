@@ -11,6 +11,10 @@ use stentor_xmpp::BareJid;
 /// One record for the localpart of each removed account.
 pub const REMOVED: Collection = Collection("removed");
 
+/// An empty record for each of those that was not erased everywhere. From format level 7: of an earlier removal, that is
+/// not known.
+pub const NOT_ERASED: Collection = Collection("not-erased");
+
 /// The query for the record that exists if an account with this localpart was removed.
 pub fn removed_name_query(name: &str) -> StoreQuery {
     StoreQuery::Record { collection: REMOVED, key: name.into() }

@@ -51,7 +51,11 @@ elements! { "urn:stentor:clients:1";
     /// A resource whose name an installation has chosen.
     ChosenResource = "bound" { resource: String }
     /// Removes an installation, with its tokens, sessions and push registrations. See also [`RESOURCE_ID_PREFIX`].
-    RemoveDevice = "remove" -> () { id: String }
+    RemoveDevice = "remove" -> () {
+        id: String,
+        /// True if a push registration stays that the installation had first, and that another has now.
+        keeps_moved_push: bool = FlagAttribute("keep-moved-push", "1"),
+    }
     /// Disables the account.
     DisableAccount = "disable" -> () { reason: Option<String> }
     /// Enables a disabled account.

@@ -210,7 +210,11 @@ pub enum EventAudience {
     Not0_1,
     /// Only those that name 0.2. The event would break those for 0.1, and later ones have a kind of its own for it.
     Only0_2,
-    /// All but those that subscribe to this other kind, which tells them the same.
+    /// Only those that name a release before 0.4.
+    Before0_4,
+    /// All but those that name a release before 0.4.
+    From0_4,
+    /// All but those that subscribe to this other kind, which tells them the same. Before 0.4, they got both.
     NotSubscribedTo(WebhookEventKind),
 }
 
@@ -220,7 +224,11 @@ impl EventAudience {
             Self::All => true,
             Self::Not0_1 => written_for != Some(InterfaceVersion::V0_1),
             Self::Only0_2 => written_for == Some(InterfaceVersion::V0_2),
-            Self::NotSubscribedTo(kind) => !kinds.contains(&kind),
+            Self::Before0_4 => InterfaceVersion::is_before_0_4(written_for),
+            Self::From0_4 => !InterfaceVersion::is_before_0_4(written_for),
+            Self::NotSubscribedTo(kind) => {
+                InterfaceVersion::is_before_0_4(written_for) || !kinds.contains(&kind)
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::room::{RoomFact, RoomListener, RoomView};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use stentor_entity_core::groups::{self, ROOM_RECORD, RoomClaim};
 use stentor_entity_core::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
 use stentor_entity_core::protocol::{InternalElement, json};
@@ -21,13 +21,16 @@ pub(crate) struct GroupRoomListener {
     /// `None` if the room belongs to no group.
     claim: Option<RoomClaim>,
     /// The accounts in the group, if [`RoomClaim::lists_members`]. The room can have further members.
-    members: BTreeSet<BareJid>,
+    members: BTreeMap<BareJid, ListedMember>,
 }
 
 /// The record of an account that is in the room's group.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
 struct ListedMember {
     jid: String,
+    /// True if the account is deleted, and can still be restored. From format level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_deleted: bool,
 }
 
 impl RoomListener for GroupRoomListener {
@@ -35,7 +38,7 @@ impl RoomListener for GroupRoomListener {
         (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
         (MEMBER_PREFIX, |state, record| {
             let member = stored::decode::<ListedMember>(record);
-            state.members.extend(member.and_then(|member| BareJid::parse(&member.jid).ok()));
+            state.members.extend(member.and_then(|member| Some((BareJid::parse(&member.jid).ok()?, member))));
         }),
     ];
     /// The claim ends only after the group was notified.
@@ -65,7 +68,11 @@ impl RoomListener for GroupRoomListener {
     }
 
     fn manages_member(&self, user: &BareJid) -> bool {
-        self.members.contains(user)
+        self.members.contains_key(user)
+    }
+
+    fn knows_as_deleted(&self, user: &BareJid) -> bool {
+        self.members.get(user).is_some_and(|member| member.is_deleted)
     }
 }
 
@@ -129,9 +136,16 @@ impl RoomView<'_, GroupRoomListener> {
                 let Ok(user) = BareJid::new(Some(local), &update.host) else { continue };
                 let is_member = *is_member && is_own;
                 // A member whose ban was lifted is not new. A notice would let a blocked admin reach that person.
-                let is_announced = update.announced.contains(local) && !self.members.contains(&user);
-                self.set_listed(&user, is_member && lists_members);
+                let is_announced = update.announced.contains(local) && !self.members.contains_key(&user);
+                let is_deleted = update.deleted.contains(local);
+                // Events about a deleted person go to fewer programs, so the record has to be there for them.
+                if is_member && lists_members {
+                    self.list_member(&user, is_deleted);
+                }
                 self.sync_member(&user, is_member, is_announced);
+                if !is_member && self.members.remove(&user).is_some() {
+                    self.out.delete(ROOM, format!("{MEMBER_PREFIX}{user}"));
+                }
             }
         }
         let id = self.jid().local().unwrap_or_default().to_owned();
@@ -163,18 +177,16 @@ impl RoomView<'_, GroupRoomListener> {
         self.claim = Some(RoomClaim { v: 1, host, name, since: version, version, lists_members: true });
     }
 
-    /// Stores whether an account is in the group.
-    fn set_listed(&mut self, user: &BareJid, is_listed: bool) {
-        if self.members.contains(user) == is_listed {
+    /// Stores that an account is in the group.
+    fn list_member(&mut self, user: &BareJid, is_deleted: bool) {
+        let member = ListedMember { jid: user.to_string(), is_deleted };
+        if self.members.get(user) == Some(&member) {
             return;
         }
-        let name = format!("{MEMBER_PREFIX}{user}");
-        if is_listed {
-            self.members.insert(user.clone());
-            self.out.put(ROOM, name, stored::encode(&ListedMember { jid: user.to_string() }));
-        } else {
-            self.members.remove(user);
-            self.out.delete(ROOM, name);
+        self.out.put(ROOM, format!("{MEMBER_PREFIX}{user}"), stored::encode(&member));
+        let was_deleted = self.members.insert(user.clone(), member).is_some_and(|before| before.is_deleted);
+        if was_deleted != is_deleted {
+            self.emit(RoomFact::AccountDeleted { user, is_deleted });
         }
     }
 

@@ -59,7 +59,7 @@ url = "{url}"
 secret_file = {secret:?}
 events = ["message.offline", "room.message.missed", "room.membership"]
 text = true
-written_for = "0.3"
+written_for = "0.4"
 
 [admin]
 listen = ["{api}"]

@@ -36,10 +36,14 @@ pub(super) fn handle_read(
             view.skip_all_messages(&name);
         }
         match (chat, up_to) {
+            // The list gives this id for a room without a message. What has arrived since stays unread.
+            (Some(chat), Some(id)) if id.is_empty() => {
+                respond(chat.unread(), chat.muted_until, view.now.unix)
+            }
             (Some(chat), Some(id)) => find_position(view, chat, &id),
             (Some(chat), None) => change(view, &chat, &read(chat.clone(), true)),
-            (None, Some(_)) => Err(unknown_id()),
-            (None, None) => respond(0, view.muted.end_of(&name), view.now.unix),
+            (None, Some(id)) if !id.is_empty() => Err(unknown_id()),
+            (None, _) => respond(0, view.muted.end_of(&name), view.now.unix),
         }
     })
 }

@@ -38,7 +38,8 @@ impl DeviceLookup {
 }
 
 impl PushRegistration {
-    fn device_hash(&self) -> Option<String> {
+    /// A digest of the device's token.
+    pub(super) fn device_hash(&self) -> Option<String> {
         Some(data_encoding::BASE64URL_NOPAD.encode(&Sha256::digest(self.device.as_ref()?.id()?)))
     }
 }

@@ -89,6 +89,17 @@ impl PushView<'_> {
         self.store_registrations();
     }
 
+    /// Makes the present resource of each registration its first, if the first one matches.
+    pub(super) fn forget_first_resources(&mut self, predicate: impl Fn(&str) -> bool) {
+        for client in &mut self.clients {
+            if let Some(link) = &mut client.tag_link
+                && link.first.as_deref().is_some_and(&predicate)
+            {
+                link.first = Some(client.resource.clone());
+            }
+        }
+    }
+
     /// Gives a backend's new registration its resource: the one that its device had so far, or else the newest with its tag.
     pub(super) fn link_tag(&self, new: &mut PushRegistration) {
         if !new.is_by_backend(self.jid()) {

@@ -269,6 +269,9 @@ impl PushListener {
             if let Some(link) = &client.tag_link {
                 item = item.attr("tag", &*link.tag);
             }
+            if let Some(hash) = client.device_hash().filter(|_| *client.node == *client.name()) {
+                item = item.attr("device", hash);
+            }
             if let Some(woken) = client.woken {
                 item = item.attr("woken", woken.to_string());
             }

@@ -8,7 +8,7 @@ use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
 use crate::user::services::{AdHocCommand, command_error, completed, form_response, note};
 use stentor_auth::KnownClient;
 use stentor_engine::{Effects, StoredRecord};
-use stentor_entity_core::protocol::accounts::RESOURCE_ID_PREFIX;
+use stentor_entity_core::protocol::accounts::{RESOURCE_ID_PREFIX, RemoveDevice};
 use stentor_entity_core::stanza::xep_0004_forms::{self as forms, SubmittedForm};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 
@@ -113,6 +113,6 @@ fn remove(
     if let Some(index) = request.origin.client() {
         user.reply(index, &request.stanza.result_reply(Some(&payload)), effects);
     }
-    remove_client(user, request.now, &id, &records, effects)?;
+    remove_client(user, request.now, &RemoveDevice { id, keeps_moved_push: false }, &records, effects)?;
     Ok(HandlerResponse::Deferred)
 }

@@ -7,7 +7,7 @@ use super::access::AccessScope;
 use super::{disabled, trash};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive, respond_with};
-use crate::user::{User, sessions};
+use crate::user::{AccountFact, User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{Credential, KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
@@ -16,7 +16,7 @@ use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
-    RESOURCE_ID_PREFIX, RecordBoundResource, TrashAccount,
+    RESOURCE_ID_PREFIX, RecordBoundResource, RemoveDevice, TrashAccount,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
@@ -58,7 +58,7 @@ fn change(
         AccessRequest::RecordBoundResource(RecordBoundResource { id, resource }) => {
             assign_name_in(user, &resource, Some(&id), all, effects)
         }
-        AccessRequest::RemoveDevice(device) => remove_client(user, now, &device.id, all, effects)?,
+        AccessRequest::RemoveDevice(device) => remove_client(user, now, &device, all, effects)?,
         AccessRequest::DisableAccount(DisableAccount { reason }) if user.account.is_some() => {
             disabled::disable_by(user, now, None, reason.as_deref(), all, effects);
         }
@@ -223,7 +223,7 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
-    id: &str,
+    RemoveDevice { id, keeps_moved_push }: &RemoveDevice,
     records: &[StoredRecord],
     effects: &mut Effects,
 ) -> Result<(), StanzaCondition> {
@@ -248,6 +248,9 @@ pub(super) fn remove_client(
     let is_removed = |resource: &str| {
         names.iter().any(|name| name == resource) || clients.iter().any(|client| belongs_to(resource, client))
     };
+    if *keeps_moved_push {
+        user.emit(now, AccountFact::ClientsReplaced(&is_removed), effects);
+    }
     user.end_access(now, AccessScope::Devices(&is_removed), &removed_error(), effects);
     Ok(())
 }

@@ -7,12 +7,13 @@ mod accounts;
 mod nodes;
 mod rooms;
 
-use stentor_engine::{EntityCommand, EntityKey};
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_entity_core::account_model::NOT_ERASED;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
 use stentor_entity_core::delivery::entry::LogEntry;
-use stentor_entity_core::protocol::accounts::DisableAccount;
+use stentor_entity_core::protocol::accounts::{DisableAccount, RecordErasure};
 use stentor_http::UploadAdminError;
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
@@ -59,6 +60,10 @@ pub(super) async fn erase_everywhere(
 ) -> OperationResult<()> {
     let scope = context.scope(None, caller)?;
     let scope = scope.as_deref();
+    if context.administration.level() >= FormatLevel::NEWEST {
+        let name = person.local().unwrap_or_default().to_owned();
+        context.send_request(&person.to_domain(), RecordErasure { name }).await?;
+    }
     let rooms = rooms_of(context, caller, scope, person).await?;
     // The person's nicknames are known only until the rooms are erased, so the accounts come first.
     let identities = rooms::identities(context, &rooms, person).await?;
@@ -68,6 +73,16 @@ pub(super) async fn erase_everywhere(
     nodes::erase_from_all(context, caller, scope, person).await?;
     reports::dismiss_involving(context, person, scope).await?;
     erase_files(context, person).await
+}
+
+/// True if a name without an account was erased everywhere, or was removed before the server recorded that.
+pub(super) async fn may_be_erased(context: &AdminContext, person: &BareJid) -> OperationResult<bool> {
+    if context.administration.removed_until(person.clone()).await != Some(u64::MAX) {
+        return Ok(false);
+    }
+    let query = StoreQuery::Record { collection: NOT_ERASED, key: person.local().unwrap_or_default().into() };
+    let results = context.read_with_retry(&EntityKey::User(person.to_domain()), vec![query]).await?;
+    Ok(!matches!(results[..], [QueryResult::Record(Some(_))]))
 }
 
 async fn erase_files(context: &AdminContext, person: &BareJid) -> OperationResult<()> {

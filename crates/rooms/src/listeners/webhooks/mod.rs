@@ -36,6 +36,12 @@ impl RoomListener for RoomWebhooks {
                     room.emit_membership(user, before, actor);
                 }
             }
+            // Before 0.4, the deletion of an account ended its membership, and the restoration began it again.
+            RoomFact::AccountDeleted { user, is_deleted } => {
+                let ranks = (room.members().accepted(user), RoomAffiliation::None);
+                let change = if is_deleted { ranks } else { (ranks.1, ranks.0) };
+                room.emit_affiliation_change(user, change, None, EventAudience::Before0_4);
+            }
             RoomFact::AccountChanged(user) => room.forget_verdict(user),
             RoomFact::RulesChanged if !room.verdicts.is_empty() => room.verdicts.clear(),
             RoomFact::Stored { by, message, archive_id } => room.emit_message_events(by, message, archive_id),
@@ -64,7 +70,18 @@ impl RoomWebhooksView<'_> {
     }
 
     fn emit_membership(&mut self, user: &BareJid, before: RoomAffiliation, actor: Option<&Jid>) {
-        let affiliation = self.members().accepted(user);
+        let audience =
+            if self.is_account_deleted(user) { EventAudience::From0_4 } else { EventAudience::All };
+        self.emit_affiliation_change(user, (before, self.members().accepted(user)), actor, audience);
+    }
+
+    fn emit_affiliation_change(
+        &mut self,
+        user: &BareJid,
+        (before, affiliation): (RoomAffiliation, RoomAffiliation),
+        actor: Option<&Jid>,
+        audience: EventAudience,
+    ) {
         if affiliation == before || !self.has_webhook(WebhookEventKind::RoomMembership) {
             return;
         }
@@ -75,7 +92,7 @@ impl RoomWebhooksView<'_> {
             "previous": before.name(),
             "actor": actor.map(Jid::bare),
         });
-        self.emit_event(EventDraft::new(WebhookEventKind::RoomMembership, data));
+        self.emit_event(EventDraft { audience, ..EventDraft::new(WebhookEventKind::RoomMembership, data) });
     }
 
     /// The fields of each event about a message of this person.

@@ -4,12 +4,15 @@ use super::groups::restricted::restricts;
 use super::groups::{
     ANNA, BERT, CARL, ROOM, edits, exchange, members, operator_request, people, put, roster, sets,
 };
-use stentor_engine::{EntityCommand, EntityKey, QueryResult};
+use serde_json::{Value, json};
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel, InterfaceVersion, QueryResult};
 use stentor_entity_core::groups::{self, GroupEdit, MemberState, restricting_groups, restriction_query};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RestoreAccount, TrashAccount};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, affiliation_query};
-use stentor_scenarios::{Scenario, bare};
+use stentor_entity_core::scripts::ScriptHook;
+use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
+use stentor_scenarios::{Scenario, bare, webhook};
 
 const DORMANT: [MemberState; 2] = [MemberState::Disabled, MemberState::Deleted];
 
@@ -57,6 +60,92 @@ fn dormant_member_is_no_contact_and_loses_no_message() {
         assert_eq!(roster(&mut scenario, ANNA), ["bert both SALES"]);
         assert_eq!(roster(&mut scenario, BERT), ["anna both SALES"]);
     }
+}
+
+fn names(scenario: &mut Scenario, client: &str, contact: &str, name: &str) {
+    let item = format!("<item jid='{}' name='{name}'/>", bare(contact));
+    exchange(
+        scenario,
+        client,
+        &format!("<iq type='set' id='n'><query xmlns='jabber:iq:roster'>{item}</query></iq>"),
+    );
+}
+
+#[test]
+fn names_that_colleagues_gave_each_other_return_with_them() {
+    for state in DORMANT {
+        let mut scenario = Scenario::online(&[ANNA, BERT]);
+        sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+        names(&mut scenario, ANNA, BERT, "Coach");
+        names(&mut scenario, BERT, ANNA, "Mother");
+        leaves(&mut scenario, BERT, state);
+        assert_eq!(roster(&mut scenario, ANNA), [""; 0]);
+        scenario.restarts();
+        returns(&mut scenario, BERT, state);
+        for client in [ANNA, BERT] {
+            scenario.connects(client);
+        }
+        assert_eq!(roster(&mut scenario, ANNA), ["bert both Coach SALES"]);
+        assert_eq!(roster(&mut scenario, BERT), ["anna both Mother SALES"]);
+    }
+}
+
+#[test]
+fn deletion_and_restoration_are_changes_of_membership_only_for_a_receiver_of_0_3() {
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    sets(&mut scenario, "sales", true, &[ANNA, BERT]);
+    let hook =
+        |name, written_for| Webhook { written_for, ..webhook(name, &[WebhookEventKind::RoomMembership]) };
+    scenario.has_webhooks(&[hook("old", Some(InterfaceVersion::V0_3)), hook("new", None)]);
+    for (state, expected) in
+        [(MemberState::Disabled, json!([])), (MemberState::Deleted, json!(["none", "member"]))]
+    {
+        leaves(&mut scenario, BERT, state);
+        scenario.restarts();
+        returns(&mut scenario, BERT, state);
+        let affiliations =
+            scenario.receives("old").into_iter().map(|event| event["data"]["affiliation"].clone());
+        assert_eq!(Value::from_iter(affiliations), expected);
+        assert_eq!(scenario.receives("new").len(), 0);
+    }
+}
+
+/// Lets each account accept messages only from its contacts.
+fn admits_only_contacts(scenario: &mut Scenario) {
+    scenario.installs_script(ScriptHook::Received, |call| match call.context["is_contact"].as_bool() {
+        Some(true) => Ok(Value::Null),
+        _ => Ok(json!({ "refuse": "Only contacts can write." })),
+    });
+}
+
+#[test]
+fn dormant_member_is_a_contact_of_exactly_its_present_colleagues_for_a_script() {
+    let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
+    sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    admits_only_contacts(&mut scenario);
+    leaves(&mut scenario, BERT, MemberState::Disabled);
+    assert_eq!([ANNA, CARL].map(|sender| writes(&mut scenario, sender, BERT, "Hello")), [true, false]);
+
+    roster(&mut scenario, CARL);
+    sets(&mut scenario, "sales", false, &[BERT, CARL]);
+    assert_eq!(scenario.take(CARL), [""; 0], "a hidden item is not pushed");
+    assert_eq!([ANNA, CARL].map(|sender| writes(&mut scenario, sender, BERT, "Hello")), [false, true]);
+}
+
+#[test]
+fn hidden_items_wait_for_the_upgrade_and_are_added_by_its_end() {
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
+    sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    admits_only_contacts(&mut scenario);
+    leaves(&mut scenario, BERT, MemberState::Disabled);
+    assert!(!writes(&mut scenario, ANNA, BERT, "Hello"));
+
+    scenario.hosts_mut().level = FormatLevel::NEWEST;
+    scenario.restarts();
+    edits(&mut scenario, "sales", GroupEdit::Refresh(vec!["bert".to_owned()]));
+    scenario.connects(ANNA);
+    assert!(writes(&mut scenario, ANNA, BERT, "Hello"));
 }
 
 #[test]

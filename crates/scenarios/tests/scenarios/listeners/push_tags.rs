@@ -28,7 +28,7 @@ fn start() -> Scenario {
 }
 
 fn removes(scenario: &mut Scenario, id: &str) {
-    request(scenario, &RemoveDevice { id: id.to_owned() });
+    request(scenario, &RemoveDevice { id: id.to_owned(), keeps_moved_push: false });
 }
 
 /// Does what `push.register` does.

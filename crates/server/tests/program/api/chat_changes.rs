@@ -63,7 +63,8 @@ fn read_mark_and_mute_show_in_the_list_and_survive_a_kill() {
     let up_to = |id: Value| json!({ "jid": JULIET, "with": ROMEO, "id": id });
     assert_eq!(api.call("chat.read", up_to(id_of(ROMEO, 1)))["unread"], 1);
     assert_eq!(api.call("chat.read", up_to(id_of(ROMEO, 2)))["unread"], 1, "a mark never moves back");
-    for unknown in [id_of(NURSE, 0), json!("x"), json!("")] {
+    assert_eq!(api.call("chat.read", up_to(json!("")))["unread"], 1, "the empty id is before all messages");
+    for unknown in [id_of(NURSE, 0), json!("x")] {
         assert_eq!(refusal(&api, "chat.read", up_to(unknown)).0, 404);
     }
     assert!(api.run(&format!("chat read {JULIET} {NURSE}")).contains("0 unread messages"));

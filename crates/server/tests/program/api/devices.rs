@@ -21,6 +21,24 @@ fn start_with_app() -> (ApiFixture, Value) {
 }
 
 #[test]
+fn id_of_a_lost_phone_does_not_remove_the_next_one() {
+    let (api, key) = start_with_app();
+    let register = |number: u8| {
+        let input = json!({
+            "jid": JULIET, "app": "web", "device": format!("http://127.0.0.1/{number}"), "p256dh": key,
+            "auth": "AAAAAAAAAAAAAAAAAAAAAA", "resource": "tag",
+        });
+        api.call("push.register", input)["id"].take()
+    };
+    let remove =
+        |id: &Value| api.call_with_token(&api.token, "client.remove", &json!({ "jid": JULIET, "id": id })).0;
+    let [lost, new] = [1, 2].map(register);
+    assert_eq!(register(2), new, "a repeated call has the same result");
+    assert_eq!([remove(&lost), remove(&new), remove(&new)], [404, 200, 404]);
+    api.stop();
+}
+
+#[test]
 fn session_token_and_registration_of_a_tag_are_one_device() {
     let (api, key) = start_with_app();
     let register = || {
@@ -41,7 +59,7 @@ fn session_token_and_registration_of_a_tag_are_one_device() {
     };
     for (is_registered_first, id) in [(true, "phone"), (true, "/tag"), (false, "phone"), (false, "/tag")] {
         if is_registered_first {
-            assert_eq!(register()["id"], "/tag");
+            assert!(register()["id"].as_str().unwrap().starts_with("/tag~"));
         }
         log_in();
         if !is_registered_first {
@@ -82,6 +100,7 @@ fn registered_device_is_listed_until_it_is_removed() {
     assert!(listed().is_empty());
 
     let id = register(json!({})).1["id"].take();
+    assert_eq!(id.as_str().unwrap().len(), "/push-".len() + 12, "{id}");
     assert_eq!(register(json!({ "options": ["badge=true"] })).1["id"], id, "it is the same device");
     let client = api.online(JULIET);
     let own = register(json!({ "device": "http://127.0.0.1/2", "resource": "a" })).1;
@@ -91,7 +110,7 @@ fn registered_device_is_listed_until_it_is_removed() {
     drop(client);
 
     api.call("client.remove", json!({ "jid": JULIET, "id": id }));
-    assert_eq!(listed().iter().map(|device| &device["id"]).collect::<Vec<_>>(), ["/a"]);
+    assert_eq!(listed().iter().map(|device| &device["id"]).collect::<Vec<_>>(), [&own["id"]]);
     api.call("user.disable", json!({ "jid": JULIET }));
     assert_eq!(register(json!({})).0, 422);
     assert!(listed().is_empty());

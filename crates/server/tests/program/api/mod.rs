@@ -20,6 +20,7 @@ mod sending;
 mod standard;
 mod subscribers;
 mod tenants;
+mod versions;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

@@ -146,12 +146,17 @@ fn no_operation_reports_a_disabled_account_as_subscribed() {
 }
 
 #[test]
-fn erased_person_is_left_out() {
+fn only_a_person_who_was_erased_everywhere_is_left_out() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     let set = || api.call("room.set", json!({ "room": ROOM, "members": [JULIET] }));
     assert_eq!(set()["warnings"], json!([]));
     api.call("user.remove", json!({ "jid": JULIET }));
+    assert_eq!(set()["members"][0]["affiliation"], "member");
+    api.server.ensure_account(JULIET);
+    assert_eq!(set()["members"][0]["subscribed"], true);
+
+    api.call("user.remove", json!({ "jid": JULIET, "everywhere": true }));
     let declared = set();
     assert_eq!(
         declared["warnings"],
