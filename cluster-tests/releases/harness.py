@@ -52,6 +52,21 @@ def post(connection: http.client.HTTPConnection, path: str, body: str, headers: 
         return response.status, response.read().decode()
 
 
+def write_secret(name: str, secret: str) -> None:
+    Path(name).touch(0o600)
+    Path(name).write_text(secret)
+
+
+def login_token(claims: dict[str, Any]) -> str:
+    """A JWT with these claims."""
+
+    def encoded(data: bytes) -> str:
+        return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+
+    signed = ".".join(encoded(json.dumps(part).encode()) for part in [{"alg": "HS256"}, claims])
+    return f"{signed}.{encoded(hmac.digest(JWT_SECRET.encode(), signed.encode(), 'sha256'))}"
+
+
 class Server:
     """A server in the current folder. Further settings begin with those of its host."""
 
@@ -60,16 +75,24 @@ class Server:
     def __init__(self, program: str, settings: str = "") -> None:
         self.program, self.token = program, ""
         subprocess.run([program, "init", "--folder", ".", DOMAIN], capture_output=True, check=True)
-        Path("stentor.toml").write_text(SETTINGS + settings)
         for name, secret in [("jwt.secret", JWT_SECRET), ("webhook.secret", "whsec_" + "A" * 32)]:
-            Path(name).touch(0o600)
-            Path(name).write_text(secret)
-        with Path("stentor.log").open("w") as log:
-            self.process = subprocess.Popen([program, "serve"], stderr=log)
-        while self.run("status").returncode:
+            write_secret(name, secret)
+        self.configure(settings)
+        self.start()
+
+    def configure(self, settings: str) -> None:
+        Path("stentor.toml").write_text(SETTINGS + settings)
+
+    def start(self) -> None:
+        with Path("stentor.log").open("a") as log:
+            self.process = subprocess.Popen([self.program, "serve"], stderr=log)
+        while not self.has_started():
             if self.process.poll() is not None:
                 sys.exit("the server has not started")
-            time.sleep(0.02)
+
+    def has_started(self) -> bool:
+        time.sleep(0.02)
+        return self.run("status").returncode == 0
 
     def run(self, command: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([self.program, *shlex.split(command, comments=True)], stdin=subprocess.DEVNULL,
@@ -146,13 +169,7 @@ class Person(client.Client):
         if self.claims is None:
             super().authenticate(name)
             return
-
-        def encoded(data: bytes) -> str:
-            return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
-
-        claims = {"sub": name, "exp": int(time.time()) + 3600, **self.claims}
-        signed = ".".join(encoded(json.dumps(part).encode()) for part in [{"alg": "HS256"}, claims])
-        token = f"{signed}.{encoded(hmac.digest(JWT_SECRET.encode(), signed.encode(), 'sha256'))}"
+        token = login_token({"sub": name, "exp": int(time.time()) + 3600, **self.claims})
         message = client.in_base64(f"\0{name}\0{token}".encode())
         self.send(f"<auth {client.SASL} mechanism='PLAIN'>{message}</auth>")
         self.read()
@@ -195,12 +212,16 @@ class Person(client.Client):
 
 
 def start_backend(response: str, port: int = 8000) -> list[Any]:
-    """Starts a web service that always has this response. Returns the list to which it adds each request's body."""
+    """Starts a web service that always has this response. Returns the list to which it adds each request's JSON."""
     requests: list[Any] = []
 
     class Handler(http.server.BaseHTTPRequestHandler):
+        disable_nagle_algorithm = True
+
         def do_POST(self) -> None:
-            requests.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            if body.startswith(b"{"):
+                requests.append(json.loads(body))
             self.send_response(200)
             self.send_header("Content-Length", str(len(response)))
             self.end_headers()

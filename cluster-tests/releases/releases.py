@@ -2,6 +2,7 @@
 
     releases.py check PROGRAM [PATTERN]    plays the sessions whose commit and name match the pattern
     releases.py describe PROGRAM           compares the program's OpenAPI file with those of the releases
+    releases.py replay PROGRAM             plays the generated sequences that the previous release has recorded
     releases.py complete PROGRAM           names the operations, events, warnings and notices that no session reaches
     releases.py record PROGRAM COMMIT [PATTERN]
                                            records the sessions of a release with its own program
@@ -12,18 +13,16 @@ import functools
 import json
 import os
 import re
-import subprocess
 import sys
-import tempfile
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import accepted
 import alerts
 import backends
 import commands
+import comparison
 import completeness
 import description
 import hooks
@@ -33,13 +32,13 @@ import operations
 import result_warnings
 import samples
 import stanzas
-from session import HERE, NextRelease, Release, Session, git
+from isolation import CONCURRENCY, has_namespaces, run_isolated
+from session import RECORDINGS, NextRelease, Release, Session, git, has_history, previous_release
+from verdict import conclude, unexplained
 
-RECORDINGS = HERE / "recordings"
-CONCURRENCY = 2
-# A network with only loopback, where the fixed ports of the manual are free. Its processes end with the session.
-ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--fork", "--kill-child",
-            "bash", "-c", 'ip link set lo up && "$@"; exit', "isolated"]
+# isort: split
+import sequences
+
 # Together, these sessions reach everything. They were written for 0.3.0.
 TOURS = {
     "operations": operations.play,
@@ -88,13 +87,7 @@ def play_here(job: dict[str, Any]) -> None:
 
 
 def play_isolated(**job: Any) -> dict[str, Any]:
-    with tempfile.TemporaryDirectory() as folder:
-        done = subprocess.run([*ISOLATED, sys.executable, "-B", __file__, "play"], input=json.dumps(job), cwd=folder,
-                              capture_output=True, text=True, check=False)
-        if done.returncode:
-            log = [line for file in Path(folder).rglob("stentor.log") for line in file.read_text().splitlines()[-15:]]
-            sys.exit("\n".join([f"{job['commit'] or 'next release'} > {job['name']} has failed:", done.stderr, *log]))
-    return json.loads(done.stdout)
+    return run_isolated("releases.py", f"{job['commit'] or 'next release'} > {job['name']}", job)
 
 
 def description_of(program: str, commit: str | None = None) -> str:
@@ -124,6 +117,8 @@ def record(program: str, commit: str, pattern: str = "") -> None:
     print(f"recorded {len(lines)} results of {len(names)} sessions")
     if commit not in WITHOUT_API:
         (description.DESCRIPTIONS / f"{commit}.json").write_text(description_of(program, commit) + "\n")
+    if commit == previous_release() and re.search(pattern, "sequences"):
+        comparison.record(program, commit)
 
 
 def recordings() -> dict[tuple[str, str], dict[str, Any]]:
@@ -134,19 +129,6 @@ def recordings() -> dict[tuple[str, str], dict[str, Any]]:
             name, label, result = json.loads(line)
             sessions.setdefault((file.stem, name), {})[label] = result
     return sessions
-
-
-def conclude(problems: list[str]) -> None:
-    print(*problems, f"{int(not problems)} passed, {len(problems)} failed, 0 skipped", sep="\n")
-    sys.exit(bool(problems))
-
-
-def unexplained(lines: list[str], reasons: list[tuple[str, str]], file: str) -> list[str]:
-    """The lines that no pattern matches, and a line for each pattern that matches none."""
-    patterns = [pattern for pattern, _ in reasons]
-    unused = [pattern for pattern in patterns if not any(re.search(pattern, line) for line in lines)]
-    return [line for line in lines if not any(re.search(pattern, line) for pattern in patterns)] + [
-        f"{file}: nothing matches {pattern}" for pattern in unused]
 
 
 def describe(program: str) -> None:
@@ -168,10 +150,13 @@ def complete(program: str) -> None:
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         played = pool.map(lambda name: play_isolated(commit=None, name=name, program=program), TOURS)
         reached = [one for session in played for one in session[REACHED]]
-    missing = completeness.unreached(NextRelease(), json.loads(description_of(program)), reached)
+    current = json.loads(description_of(program))
+    missing = completeness.unreached(NextRelease(), current, reached)
     lines += [f"next release > no session has the {line}" for line in missing]
     lines += completeness.unlisted(NextRelease(), reached)
-    conclude(unexplained(lines, completeness.EXEMPTIONS, "completeness.py"))
+    no_steps = unexplained(sequences.unplayed(current), sequences.NOT_STEPS, "sequences.py")
+    conclude([*unexplained(lines, completeness.EXEMPTIONS, "completeness.py"),
+              *(f"no generated sequence has a step for {name}" for name in no_steps)])
 
 
 def check(program: str, pattern: str = "") -> None:
@@ -199,19 +184,6 @@ def check(program: str, pattern: str = "") -> None:
     sys.exit(bool(failed or unused or not recorded))
 
 
-def has_history() -> bool:
-    commits = [f"{file.stem}^{{commit}}" for file in RECORDINGS.glob("*.jsonl")]
-    try:
-        git("rev-parse", "--quiet", *commits)
-    except (OSError, subprocess.CalledProcessError):
-        return False
-    return True
-
-
-def has_namespaces() -> bool:
-    return subprocess.run([*ISOLATED, "true"], capture_output=True, check=False).returncode == 0
-
-
 def main() -> None:
     match sys.argv[1:]:
         case ["play"]:
@@ -219,15 +191,17 @@ def main() -> None:
         case ["record", program, commit, *pattern]:
             record(os.path.abspath(program), git("rev-parse", "--verify", f"{commit}^{{commit}}").decode()[:7],
                    *pattern)
-        case ["install" | "check" | "describe" | "complete", *_] if not has_history():
+        case ["install" | "check" | "replay" | "describe" | "complete", *_] if not has_history():
             print("not applicable: these sources lack the commits of the releases")
         case ["install"]:
             for file in RECORDINGS.glob("*.jsonl"):
                 samples.install(Release(file.stem))
-        case ["check" | "describe" | "complete", *_] if not has_namespaces():
+        case ["check" | "replay" | "describe" | "complete", *_] if not has_namespaces():
             print("not applicable: this machine allows no namespaces")
         case ["check", program, *pattern]:
             check(os.path.abspath(program), *pattern)
+        case ["replay", program]:
+            sys.exit(bool(comparison.replay(os.path.abspath(program))))
         case ["describe", program]:
             describe(os.path.abspath(program))
         case ["complete", program]:

@@ -4,6 +4,7 @@ import io
 import json
 import re
 import subprocess
+import sys
 import tarfile
 import time
 from collections.abc import Callable, Iterator
@@ -15,6 +16,8 @@ from accepted import is_accepted
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
+RECORDINGS = HERE / "recordings"
+sys.path.append(str(HERE.parent / "sessions"))
 # It only catches a hang, or something that never arrives.
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.1
@@ -29,6 +32,20 @@ class UnsupportedError(Exception):
 
 def git(*arguments: str) -> bytes:
     return subprocess.check_output(["git", "-c", "safe.directory=*", "-C", ROOT, *arguments])
+
+
+def has_history() -> bool:
+    """True if these sources have the commits of all releases."""
+    try:
+        git("rev-parse", "--quiet", *(f"{file.stem}^{{commit}}" for file in RECORDINGS.glob("*.jsonl")))
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    return True
+
+
+def previous_release() -> str:
+    """The first digits of its commit."""
+    return re.findall(r"PREVIOUS=(\w{7})", (ROOT / "scripts/lib/releases.sh").read_text())[0]
 
 
 class Release:

@@ -52,8 +52,6 @@ class App:
         self.client: Client | None = None
         self.is_closing = False
         self.ids = itertools.count()
-        # The number of elements that are open in the stanza that is being read.
-        self.depth = 0
         self.responses: dict[str, Element] = {}
         # The full addresses of the contact's clients that it shows as online.
         self.online: set[str] = set()
@@ -78,10 +76,10 @@ class App:
 
     def log_in(self) -> None:
         kind = ResumingClient if self.server.name == "Stentor" else Client
-        self.client, self.depth = kind(self.server, self.localpart, self.resource), 0
+        self.client = kind(self.server, self.localpart, self.resource)
         self.request("get", "<query xmlns='jabber:iq:roster'/>")
         self.show_status("here")
-        self.handle_parsed()
+        self.handle(b"")
 
     def log_out(self) -> None:
         """The app is offline once the server has closed its stream too."""
@@ -118,21 +116,16 @@ class App:
         """Handles what the connection has to read. The app is offline after the end of the stream."""
         assert self.client
         data = self.client.connection.recv(1 << 16)
-        self.client.parser.feed(data)
-        getattr(self.client.parser, "flush", lambda: None)()
-        self.handle_parsed()
-        if not data or self.depth < 0:
+        self.handle(data)
+        if not data or self.client.depth < 0:
             self.disconnect()
 
-    def handle_parsed(self) -> None:
+    def handle(self, data: bytes) -> None:
         assert self.client
-        for event, element in list(self.client.parser.read_events()):
-            self.depth += 1 if event == "start" else -1
-            if self.depth == 0:
-                self.client.root.remove(element)
-                handlers = {"iq": self.on_iq, "message": self.on_message, "presence": self.on_presence}
-                if handler := handlers.get(name_of(element)):
-                    handler(element, element.get("from", self.account))
+        handlers = {"iq": self.on_iq, "message": self.on_message, "presence": self.on_presence}
+        for element in self.client.feed(data):
+            if handler := handlers.get(name_of(element)):
+                handler(element, element.get("from", self.account))
 
     def on_iq(self, iq: Element, sender: str) -> None:
         if iq.get("type") in ("result", "error"):

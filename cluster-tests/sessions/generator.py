@@ -112,6 +112,10 @@ class Author:
             subscription, subscription, subscription,
         )
 
+    def name_contact(self) -> Step:
+        item = f"<item jid='{self.other}' name='{self.text()}'/>"
+        return self.set("roster set", f"<query xmlns='jabber:iq:roster'>{item}</query>")
+
     def roster_reads(self) -> list[Step]:
         return [self.get("roster get", "<query xmlns='jabber:iq:roster'/>")]
 
@@ -146,6 +150,10 @@ class Author:
             self.chat(),
         )
 
+    def report(self) -> Step:
+        report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'/>"
+        return self.set("report", f"<block xmlns='urn:xmpp:blocking'><item jid='{self.other}'>{report}</item></block>")
+
     def blocking_reads(self) -> list[Step]:
         return [self.get("blocklist get", "<blocklist xmlns='urn:xmpp:blocking'/>")]
 
@@ -158,6 +166,11 @@ class Author:
                 self.get("vcard get of nobody", "<vCard xmlns='vcard-temp'/>", "NOBODY"),
             )
         return self.set("vcard set", card, self.own_address())
+
+    def publish_nickname(self) -> Step:
+        node = "http://jabber.org/protocol/nick"
+        item = f"<item id='first'><nick xmlns='{node}'>{self.text()}</nick></item>"
+        return self.set("nickname", f"<pubsub xmlns='{PUBSUB}'><publish node='{node}'>{item}</publish></pubsub>")
 
     def vcard_reads(self) -> list[Step]:
         card = "<vCard xmlns='vcard-temp'/>"
@@ -261,6 +274,12 @@ class Author:
     def join(self) -> Step:
         return self.stanza("join", "presence", f"to='ROOM/{self.nickname()}'", f"<x xmlns='{MUC}'/>")
 
+    def groupchat(self, more: str = "") -> Step:
+        return self.stanza("groupchat", "message", "to='ROOM' type='groupchat'", f"<body>{self.text()}</body>{more}")
+
+    def mention(self) -> Step:
+        return self.groupchat(f"<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{self.other}'/>")
+
     def configure_room(self, name: str, form_type: str | None, fields: dict[str, str]) -> Step:
         submitted = form(form_type, fields, "muc#roomconfig_")
         return self.set(name, f"<query xmlns='{MUC}#owner'>{submitted}</query>", "ROOM")
@@ -314,7 +333,7 @@ class Author:
         nickname = self.own.title()
         payload = f"<subscribe xmlns='{MUCSUB}' nick='{nickname}'>{events}</subscribe>"
         subscribe = self.set("room subscribe", payload, "ROOM")
-        groupchat = self.stanza("groupchat", "message", "to='ROOM' type='groupchat'", f"<body>{self.text()}</body>")
+        groupchat = self.groupchat()
         return self.one_of(subscribe, subscribe, groupchat, groupchat,
                            self.set("room unsubscribe", f"<unsubscribe xmlns='{MUCSUB}'/>", "ROOM"))
 
@@ -325,6 +344,9 @@ class Author:
     def chat(self) -> Step:
         to = self.pick(self.other, self.other, "BOB/desk" if self.own == "ANN" else "ANN/phone")
         return self.stanza("chat", "message", f"to='{to}' type='chat'", f"<body>{self.text()}</body>")
+
+    def inbox(self) -> Step:
+        return self.get("inbox", "<inbox xmlns='urn:xmpp:inbox:1'/>")
 
     def archive_query(self, name: str, content: str, to: str = "") -> Step:
         return self.iq(name, "set", f"<query xmlns='{MAM}' queryid='@ID@'>{content}</query>", to, is_read=True)

@@ -36,6 +36,8 @@ class Stream:
                   "version='1.0'>")
         self.events = self.parse()
         self.root = next(self.events)[1]
+        # The number of open elements below the root, for `feed`. It is negative after the end of the stream.
+        self.depth = 0
         return self.root
 
     def parse(self) -> Iterator[tuple[str, Element]]:
@@ -46,6 +48,18 @@ class Stream:
             self.parser.feed(data)
             # Newer parsers otherwise hold a stanza back until more bytes come.
             getattr(self.parser, "flush", lambda: None)()
+
+    def feed(self, data: bytes) -> list[Element]:
+        """The stanzas that these bytes complete, for a caller that reads the connection itself instead of `read`."""
+        self.parser.feed(data)
+        getattr(self.parser, "flush", lambda: None)()
+        stanzas = []
+        for event, element in cast(Iterator[tuple[str, Element]], self.parser.read_events()):
+            self.depth += 1 if event == "start" else -1
+            if self.depth == 0:
+                self.root.remove(element)
+                stanzas.append(element)
+        return stanzas
 
     def send(self, text: str) -> None:
         self.connection.sendall(text.encode())
@@ -105,12 +119,7 @@ class Client(Stream):
     def authenticate(self, name: str) -> None:
         first = f"n={name},r={secrets.token_hex()}"
         self.send(f"<auth {SASL} mechanism='SCRAM-SHA-256'>{in_base64(f'n,,{first}'.encode())}</auth>")
-        challenge = base64.b64decode(self.read().text or "").decode()
-        nonce, salt, iterations = (field[2:] for field in challenge.split(",")[:3])
-        key, final = client_key(salt, int(iterations)), f"c=biws,r={nonce}"
-        signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{final}".encode(), "sha256")
-        proof = in_base64(bytes(one ^ other for one, other in zip(key, signature, strict=True)))
-        self.send(f"<response {SASL}>{in_base64(f'{final},p={proof}'.encode())}</response>")
+        self.send(f"<response {SASL}>{scram_response(first, self.read().text or '', PASSWORD)}</response>")
         if not self.read().tag.endswith("success"):
             sys.exit(f"{name} cannot log in")
 
@@ -159,7 +168,18 @@ def tls_context() -> ssl.SSLContext:
     return context
 
 
+def scram_response(first: str, encoded_challenge: str, password: str) -> str:
+    """The client's final message of SCRAM-SHA-256, after its first one without the header."""
+    challenge = base64.b64decode(encoded_challenge).decode()
+    nonce, salt, iterations = (field[2:] for field in challenge.split(",")[:3])
+    key, final = client_key(password, salt, int(iterations)), f"c=biws,r={nonce}"
+    signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{final}".encode(), "sha256")
+    proof = in_base64(bytes(one ^ other for one, other in zip(key, signature, strict=True)))
+    response: str = in_base64(f"{final},p={proof}".encode())
+    return response
+
+
 @functools.cache
-def client_key(salt: str, iterations: int) -> bytes:
-    salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), base64.b64decode(salt), iterations)
+def client_key(password: str, salt: str, iterations: int) -> bytes:
+    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), base64.b64decode(salt), iterations)
     return hmac.digest(salted, b"Client Key", "sha256")

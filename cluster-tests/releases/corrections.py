@@ -1,0 +1,94 @@
+"""The accepted differences from the previous release in generated sequences.
+
+A new key is no difference, and no sequence chooses a new option. So each entry corrects a wrong result, and quotes the
+rule that the result broke. Remove all entries after a release.
+"""
+
+import json
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from session import Release
+
+
+@dataclass(frozen=True)
+class Correction:
+    name: str
+    # A page of the previous release, or a specification.
+    source: str
+    quote: str
+    # Patterns that steps must have matched in this order, up to the one that differs.
+    after: list[str]
+    # Patterns for the lines that report the difference.
+    lines: list[str]
+    # True if the two servers hold different data from then on. The comparison of that sequence ends with the step.
+    diverges: bool = False
+    # A further condition, about the match in the line and all results of the release.
+    holds: Callable[[re.Match[str], list[Any]], bool] = lambda _match, _results: True
+
+    def explains(self, line: str, steps: list[Any], results: list[Any]) -> bool:
+        matches = (re.search(pattern, line) for pattern in self.lines)
+        if not any(match and self.holds(match, results) for match in matches):
+            return False
+        remaining = iter(map(json.dumps, steps))
+        return all(any(re.search(pattern, step) for step in remaining) for pattern in self.after)
+
+
+def was_never_delivered(match: re.Match[str], results: list[Any]) -> bool:
+    """Otherwise the further message is a duplicate."""
+    received = [stanzas for result in results for name, stanzas in result.items() if name == match["device"]]
+    return f'"{match["text"]}"' not in json.dumps(received)
+
+
+CORRECTIONS = [
+    Correction(
+        "a message that a reply has crossed is delivered",
+        "docs/promise.md", "Each message reaches at least one of the recipient's clients",
+        after=[r"type='(chat|groupchat)'><body>|message\.send|stanza\.send"] * 2,
+        lines=[r'^app.* > (?P<device>\w+/[\w-]+): further \{"<": "message", .*"#": "(?P<text>text\d+)", "<": "body"'],
+        holds=was_never_delivered),
+    Correction(
+        "the id of a push registration belongs to one device token",
+        "docs/app-push.md", "It works for as long as the registration exists.",
+        after=[r'"push\.register".*"resource"'],
+        lines=[r'> id: was "(/\w+)", is "\1~[\w-]{12}"$']),
+    Correction(
+        "the id of a replaced push registration removes nothing",
+        "docs/app-push.md", "It works for as long as the registration exists.",
+        after=[r'"push\.register".*"resource"', r'"push\.register".*"resource"', r'"client\.remove"'],
+        lines=[r"> client\.remove > result > (status: was 200, is 404|exit code: was 0, is 1)$"], diverges=True),
+    Correction(
+        "room.set adds a person whose account was deleted",
+        "docs/app-rooms.md", "The account does not exist yet, or was deleted. | When it is restored or created",
+        after=[r'"user\.(remove|delete-many)"(?!.*"everywhere": true)', r'"room\.set"'],
+        lines=[r'> room\.set > result > \w+ > members > affiliation: was "none", is "(member|admin|owner)"$',
+               # The call may now be refused because of that person, as for a nickname that is taken.
+               r'> room\.set > result > \w+: (lacks members:|missing) .*"affiliation": "none", [^}]*"no_account"'],
+        diverges=True),
+    Correction(
+        "a dormant colleague is a contact for a script",
+        "docs/groups.md", "Messages that still reach it are stored.",
+        after=[r'"user\.(disable|disable-many|trash|ban)"'],
+        lines=[r"> hooks > is_contact: was false, is true$"]),
+    Correction(
+        "a colleague returns with the name that the person gave them",
+        "docs/groups.md", "When you enable or restore the account, it is an ordinary member again.",
+        after=[r"jabber:iq:roster'><item [^>]*name=", r'"user\.(disable|disable-many|trash|ban)"',
+               r'"(user\.(enable|enable-many|restore|unban)|sheet\.import)"'],
+        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was (null|"\w+"), is "\w+"$']),
+    Correction(
+        "chat.read accepts the empty id that chat.list returns",
+        "docs/api.md", "It also appears as `id` or `last_id` in lists",
+        after=[r'"chat\.list"', r'"chat\.read".*"last_id"'],
+        lines=[r"> chat\.read > result > (status: was 404, is 200|body: lacks (error|kind): )",
+               r"> chat\.read > result > (exit code: was 1, is 0|errors: missing .*not-found|output: further )"]),
+]
+
+
+def misquoted(release: Release) -> Iterator[str]:
+    for correction in CORRECTIONS:
+        is_page = correction.source.endswith(".md")
+        if is_page and correction.quote not in " ".join(release.read(correction.source).split()):
+            yield f"corrections.py: {correction.source} of {release.commit} does not say: {correction.quote}"
