@@ -70,10 +70,7 @@ impl AccountView<'_, AccountBlockLists> {
     /// The name of a list that has the sender, unless the account exempts the sender.
     fn refusing_list(&self, sender: &Jid) -> Option<&str> {
         let is_exempt = sender.bare() == self.jid().as_str()
-            || self
-                .roster()
-                .get(&sender.to_bare())
-                .is_some_and(|item| item.is_visible() || item.is_dormant_colleague());
+            || self.roster().get(&sender.to_bare()).is_some_and(|item| item.is_visible_or_dormant());
         if is_exempt { None } else { self.hosts().find_block_list(sender) }
     }
 

@@ -46,7 +46,12 @@ impl PushRegistration {
     /// True if a backend has made it. `push.register` repeats the name as the node, which tells its registrations also
     /// among those that an earlier release has stored.
     fn is_by_backend(&self, account: &BareJid) -> bool {
-        *self.node == *self.name() && self.own_device(account).is_some()
+        self.has_name_as_node() && self.own_device(account).is_some()
+    }
+
+    /// True if its node is its name, as `push.register` sets it.
+    pub(super) fn has_name_as_node(&self) -> bool {
+        *self.node == *self.name()
     }
 
     /// True if it has to move to this resource, whose client is awake.

@@ -269,7 +269,9 @@ impl PushListener {
             if let Some(link) = &client.tag_link {
                 item = item.attr("tag", &*link.tag);
             }
-            if let Some(hash) = client.device_hash().filter(|_| *client.node == *client.name()) {
+            if client.has_name_as_node()
+                && let Some(hash) = client.device_hash()
+            {
                 item = item.attr("device", hash);
             }
             if let Some(woken) = client.woken {

@@ -6,7 +6,6 @@
 //! follows. So both sides agree once there is capacity.
 
 use super::rfc_6121_presence::bare_presence;
-use super::roster::RosterItem;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
@@ -108,9 +107,7 @@ impl User {
             return FilterStep::Continue;
         }
         let contact = stanza.from().map(Jid::to_bare);
-        let Some(contact) =
-            contact.filter(|contact| self.roster.get(contact).is_some_and(RosterItem::is_in_use))
-        else {
+        let Some(contact) = contact.filter(|contact| self.roster.is_in_use(contact)) else {
             return FilterStep::Continue;
         };
         self.queue_resync(contact);

@@ -199,7 +199,7 @@ impl User {
         };
         for mut response in responses {
             response.set_to(Some(from.clone()));
-            let is_contact = self.roster.get(&from.to_bare()).is_some_and(|item| item.is_in_use());
+            let is_contact = self.roster.is_in_use(&from.to_bare());
             if response.presence_type() == PresenceType::Unsubscribed && is_contact {
                 // This changes the stored state on the other side, so it must not overtake an earlier approval.
                 response.set_to(Some(from.to_bare().to_jid()));

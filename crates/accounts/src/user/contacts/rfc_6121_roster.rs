@@ -93,7 +93,7 @@ impl User {
         if given.attribute("subscription") == Some("remove") {
             return self.roster_remove(request.now, &jid, effects);
         }
-        let is_new = self.roster.get(&jid).is_none_or(|item| !item.is_in_use());
+        let is_new = !self.roster.is_in_use(&jid);
         if is_new && self.roster.visible_count() >= self.hosts.limits.roster_items_max {
             return Err(self.roster_full_error());
         }
@@ -168,7 +168,7 @@ impl User {
     pub(super) fn replace_item(&mut self, now: Now, item: RosterItem, effects: &mut Effects) {
         let jid = item.jid.clone();
         let is_removed = !item.is_visible();
-        let was_in_use = self.roster.get(&jid).is_some_and(RosterItem::is_in_use);
+        let was_in_use = self.roster.is_in_use(&jid);
         self.replace_silently(now, item, effects);
         if was_in_use || !is_removed {
             self.push_roster_item(now, &jid, is_removed, effects);

@@ -145,6 +145,11 @@ impl RosterItem {
         !self.extras.dormant_in.is_empty()
     }
 
+    /// True if clients see the item, or would if nobody were dormant.
+    pub(crate) fn is_visible_or_dormant(&self) -> bool {
+        self.is_visible() || self.is_dormant_colleague()
+    }
+
     /// The item without the user's own layer.
     pub(crate) fn cleared(&self) -> Self {
         let extras = RosterItemExtras { dormant_in: self.extras.dormant_in.clone(), ..Default::default() };
@@ -320,6 +325,11 @@ impl Roster {
     /// The number of contacts that clients see.
     pub(crate) fn visible_count(&self) -> usize {
         self.items.iter().filter(|item| item.is_visible()).count()
+    }
+
+    /// True if the contact has an item that is [in use](RosterItem::is_in_use).
+    pub(crate) fn is_in_use(&self, contact: &BareJid) -> bool {
+        self.get(contact).is_some_and(RosterItem::is_in_use)
     }
 
     /// The number of contacts that have only sent a request.

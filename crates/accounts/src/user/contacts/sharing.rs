@@ -15,12 +15,14 @@ pub(super) const INTRODUCTION_PROBE_ID: &str = "grouped";
 /// The id of the probe by which the recipient of that probe asks for presence in return.
 pub(super) const RETURN_PROBE_ID: &str = "grouped-too";
 
-/// What one group contributes to the item of another member.
+/// The state of a roster item with respect to one shared group.
 #[derive(Clone, PartialEq, Eq)]
 enum GroupShare {
+    /// The group does not share the contact.
     None,
-    /// One of the two is dormant.
+    /// The group shares the contact, but it is hidden, because the user or the contact is dormant.
     Dormant,
+    /// Clients see the contact in the group.
     Visible(SharedGroupEntry),
 }
 
@@ -39,7 +41,7 @@ impl User {
     pub(crate) fn share_contacts(&mut self, now: Now, update: &GroupUpdate, effects: &mut Effects) -> usize {
         let version = self.roster.version;
         let mut changes = self.changed_shares(update);
-        // Contacts that go make room for new ones.
+        // Removals come first, since they free capacity for new contacts.
         changes.sort_by_key(|(_, share)| matches!(share, GroupShare::Visible(_)));
         let mut capacity = None;
         let mut missing = 0;
@@ -62,7 +64,7 @@ impl User {
         missing
     }
 
-    /// The contacts to which the group contributes something else after this update.
+    /// The contacts whose state this update changes, each with its new state.
     fn changed_shares(&self, update: &GroupUpdate) -> Vec<(BareJid, GroupShare)> {
         let id = &*update.id;
         let label = update.membership.as_ref().map_or("", |membership| &membership.name);

@@ -149,7 +149,7 @@ impl User {
             DefaultArchiveMode::Always => true,
             DefaultArchiveMode::Never => false,
             DefaultArchiveMode::Roster => {
-                self.roster.get(&bare).is_some_and(|item| item.is_visible() || item.is_dormant_colleague())
+                self.roster.get(&bare).is_some_and(|item| item.is_visible_or_dormant())
             }
         }
     }
