@@ -140,6 +140,9 @@ class ManagedClient(Client):
         super().bind(resource)
         self.send(f"<enable {SM} resume='true'/>")
         self.stream_id, self.handled = self.read_until_tag("enabled").get("id"), 0
+        self.send_presence()
+
+    def send_presence(self) -> None:
         self.send("<presence/>")
         self.receive("presence")
 

@@ -85,12 +85,12 @@ def program(variable: str, name: str) -> Path:
 class Bench:
     """The place of one run. `ending` ends whatever lasts for the whole run."""
 
-    def __init__(self, ending: contextlib.ExitStack) -> None:
+    def __init__(self, ending: contextlib.ExitStack, needs_load: bool = True) -> None:
         self.ending = ending
         self.folder = Path(ending.enter_context(tempfile.TemporaryDirectory(prefix="stentor-scale-")))
         self.folder.chmod(0o755)
         self.stentor = self.copy(program("STENTOR_PROGRAM", "stentor"))
-        self.load = self.copy(program("STENTOR_LOAD", "stentor-load"))
+        self.load = self.copy(program("STENTOR_LOAD", "stentor-load")) if needs_load else ""
         self.certificate: tuple[Path, Path] = COMPARE["certificate"](self.folder)
         self.files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (self.files_max, self.files_max))

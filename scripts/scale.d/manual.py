@@ -1,6 +1,7 @@
 """Writes the results of scripts/benchmarks into the manual, between marks in its pages."""
 
 import re
+import statistics
 import textwrap
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ import capacity
 import chart
 import figures
 import operations
+import positions
 import published
 import sizing
 
@@ -21,6 +23,17 @@ from rows import faults
 HEADLINES = [day.CPU, day.DISK, day.MEMORY_BASE, day.MEMORY]
 # The text around the tables needs these columns.
 NEEDED_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
+# The title, the unit and the number of decimals of each figure of `positions`.
+POSITION_ROWS = {
+    "cpu": ("CPU per position", "µs", 0),
+    "p50": ("latency to the subscriber, median", "ms", 2),
+    "p99": ("latency to the subscriber, p99", "ms", 1),
+    "commits": ("commits per position", "", 2),
+    "memory": ("memory per connected device", "kB", 0),
+    "device_bytes": ("traffic of the device per position", "bytes", 0),
+    "dispatcher_bytes": ("traffic of the subscriber per position", "bytes", 0),
+    "lost": (f"lost in a crash, of {positions.QUEUED} acknowledged positions", "", 0),
+}
 
 # The texts for each page, by the names of their marks.
 Blocks = dict[str, dict[str, str]]
@@ -67,6 +80,33 @@ def threads_table(results: list[dict[str, Any]]) -> str:
             raise ValueError(f"a run had errors: {result['title']}")
         default, many = result["figures"].values()
         lines.append([result["title"], microseconds(default), microseconds(many), f"{many / default:.2f}"])
+    return table(lines)
+
+
+def median_with_range(values: list[float], unit: str, decimals: int) -> str:
+    """The range is left out if its ends look the same."""
+    low, median, high = (f"{value:,.{decimals}f}" for value in (min(values), statistics.median(values), max(values)))
+    text = f"{median} {unit}".strip()
+    return text if low == high else f"{text} ({low} to {high})"
+
+
+def positions_table(servers: dict[str, Any]) -> str:
+    """Ends with the ratios of Stentor's medians to those of each other column."""
+    costs = {name: server["costs"] for name, server in servers.items()}
+    ours = costs.get("Stentor")
+    others = [name for name in costs if name != "Stentor"] if ours else []
+    lines = [["", *costs, *(f"ratio to {name}" for name in others)]]
+    for key, (title, unit, decimals) in POSITION_ROWS.items():
+        rounds = {name: column[key] for name, column in costs.items() if key in column}
+        if not rounds:
+            continue
+        cells = dict.fromkeys(costs, "") | {
+            name: median_with_range(values, unit, decimals) for name, values in rounds.items()}
+        ratios = dict.fromkeys(others, "")
+        for name in others:
+            if key != "lost" and {name, "Stentor"} <= rounds.keys():
+                ratios[name] = figures.number(statistics.median(rounds["Stentor"]) / statistics.median(rounds[name]))
+        lines.append([title, *cells.values(), *ratios.values()])
     return table(lines)
 
 
@@ -162,6 +202,24 @@ def save(root: Path, files: dict[str, str]) -> list[str]:
 def write_day(root: Path, results: dict[str, Any]) -> list[str]:
     """Writes all files or none, and returns their names."""
     return save(root, updated(root, day_blocks(results)))
+
+
+def write_positions(root: Path, results: dict[str, Any]) -> list[str]:
+    """Returns the names of the files. The table has no column of an earlier build."""
+    measured, sizes, machine = results["positions"], results["sizes"], results["machine"]
+    names = [kind.name for kind in positions.KINDS.values()]
+    if results["measurements"] != sorted(positions.MEASUREMENTS) or not measured.keys() >= set(names):
+        raise ValueError("the run lacks servers or rows: measure without --servers and --only")
+    conditions = (
+        f"Measured on {machine['date']} with Stentor {measured['Stentor']['version']} and Mosquitto "
+        f"{measured[names[0]]['version']}, on {machine['cores']} cores ({machine['processor']}). {positions.DEVICES} "
+        f"devices published {positions.RATE} positions per second in total. The figures per position and the latencies "
+        f"are the medians of {sizes['rounds']} interleaved rounds, with their range. A round lasted "
+        f"{sizes['seconds']} seconds, after a warm-up of {sizes['warm_up_seconds']} seconds. The memory is the growth "
+        f"from {positions.DEVICES} to {sizes['many_devices']:,} devices. A ratio is Stentor's figure divided by the "
+        "other server's.")
+    text = f"{paragraph(conditions)}\n{positions_table({name: measured[name] for name in names})}"
+    return save(root, updated(root, {"docs/benchmarks.md": {"positions": text}}))
 
 
 def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
