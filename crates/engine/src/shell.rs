@@ -240,10 +240,13 @@ impl<E: Entity> Shell<E> {
         Effects { timers: std::mem::take(&mut self.timers), now: now.monotonic, ..Effects::new() }
     }
 
-    /// Offers a lone forward from one account to another. It must overtake no event that waits. Bursts share their
-    /// commits anyway.
+    /// Offers a lone forward from an account or a node to an account. It must overtake no event that waits. Bursts
+    /// share their commits anyway.
     fn make_offer(&mut self, effect: &[OutgoingEffect]) -> Option<OfferRole> {
-        if self.is_reloaded || !self.held.is_empty() || !matches!(self.key, EntityKey::User(_)) {
+        if self.is_reloaded
+            || !self.held.is_empty()
+            || !matches!(self.key, EntityKey::User(_) | EntityKey::Node(_))
+        {
             return None;
         }
         let mut events = effect.iter().filter_map(|effect| match effect {

@@ -85,6 +85,14 @@ fn forward_is_either_taken_or_sent() {
 }
 
 #[test]
+fn node_shares_its_commit_with_a_subscriber() {
+    let mut node = Shell::new(EntityKey::Node(key("news").jid().clone()), Epoch(1), &(), &mut Vec::new());
+    node.on_loaded(Now::default(), Vec::new(), &mut Vec::new());
+    let leader = send(&mut node);
+    assert!(offer(&leader, &mut shell("romeo")).is_some_and(|set| set.offer_taken().is_some()));
+}
+
+#[test]
 fn reloaded_entity_neither_makes_nor_takes_offers() {
     let [mut juliet, mut romeo] = ["juliet", "romeo"].map(shell);
     let leader = send(&mut juliet);
