@@ -51,6 +51,7 @@ mod logins;
 mod message_ids;
 pub mod monitor;
 mod name_index;
+mod node_errors;
 mod on_behalf;
 mod operation;
 pub mod operations;
@@ -84,7 +85,9 @@ pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entity_core::account_model::status::SelfRemovalError;
 pub use stentor_entity_core::names;
 pub use stentor_jobs::{ControlError, ControlErrorKind};
-use stentor_jobs::{certificates, domains, groups, log_pages, members, providers, registry, requests, walk};
+use stentor_jobs::{
+    certificates, domains, groups, item_pages, log_pages, members, providers, registry, requests, walk,
+};
 pub use stentor_runtime::PasswordOrigin;
 pub use submit::SubmissionResult;
 pub use target::OperationTarget;

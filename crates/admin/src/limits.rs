@@ -151,8 +151,8 @@ pub const UNARCHIVED_ENTRIES_MAX: usize = 2_000;
 /// Rooms of an erased person that are looked up one by one in each account's log. With more, reading the log is cheaper.
 pub const ROOM_LOOKUPS_MAX: usize = 32;
 
-/// Items of a node that an erasure reads at once. It reads a page of nodes at the same time.
-pub const ITEM_PAGE_SIZE: u32 = 20;
+/// Items of a node in a page, unless the caller asks for another number.
+pub const NODE_ITEMS_DEFAULT: usize = 50;
 
 /// Reports in a page. One can have some kilobytes.
 pub const REPORTS_PAGE_SIZE: u16 = 100;

@@ -6,7 +6,7 @@ use stentor_entity_core::protocol::operators::OnBehalfRequest;
 use stentor_xml::Element;
 use stentor_xmpp::{BareJid, IqType, Stanza, StanzaCondition, ns};
 
-use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult};
+use crate::{AdminContext, ControlError, ControlErrorKind, OperationResult, node_errors};
 
 impl AdminContext {
     /// Sends a request, and returns its result or its error.
@@ -45,6 +45,9 @@ impl AdminContext {
         // XEP-0191 3.3: this error comes from the account itself.
         if error.application.as_deref().is_some_and(|element| element.contains(ns::BLOCKING_ERRORS)) {
             return Err(ControlError::refused(format!("{account} has blocked {to}")));
+        }
+        if self.hosts().is_pubsub_service(to.as_str()) {
+            return Err(ControlError::new(kind, node_errors::explain(&error)));
         }
         let named = || format!("{to} refused the request: {}", error.condition.name());
         Err(ControlError::new(kind, error.text.clone().unwrap_or_else(named)))

@@ -3,6 +3,7 @@
 //! The entity stores a receipt with the stanza. Each submission also looks at the few receipts that follow its own in
 //! name order, and has the expired ones deleted. The names are digests, so every receipt is eventually visited.
 
+use crate::node_errors;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 
@@ -159,6 +160,7 @@ impl IdempotentRequest {
             return Err(ControlError::failed());
         };
         match result.child("error", ns::CLIENT).and_then(|error| StanzaError::parse(error.root())) {
+            Some(error) if matches!(self.entity, EntityKey::Node(_)) => Err(to_node_error(error)),
             Some(error) => Err(to_control_error(error)),
             None => Ok(SubmissionResult { id: result.id().unwrap_or_default().to_owned(), is_repeat: false }),
         }
@@ -183,6 +185,12 @@ fn expired(records: &[StoredRecord], now: u64) -> Vec<String> {
         |receipt: SubmissionReceipt| u128::from(now.saturating_sub(receipt.at)) > RECEIPT_TTL.as_millis();
     let over = records.iter().filter(|record| SubmissionReceipt::decode(&record.value).is_some_and(is_over));
     over.map(|record| record.key.to_string()).collect()
+}
+
+/// [`to_control_error`] for the refusal of a node.
+pub(crate) fn to_node_error(error: StanzaError) -> ControlError {
+    let text = node_errors::explain(&error);
+    to_control_error(error.with_text(text))
 }
 
 pub(crate) fn to_control_error(error: StanzaError) -> ControlError {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use stentor_entity_core::{HostProfile, RoomCreators};
+use stentor_entity_core::{HostProfile, NodeCreators, RoomCreators};
 use stentor_logins::LoginSettings;
 
 use super::auth::{AuthConfig, MECHANISMS, MechanismSetting};
@@ -94,6 +94,10 @@ pub struct HostConfig {
     /// The domains of the host's PubSub services. An empty list means `pubsub.` followed by the host's domain.
     /// `{domain}` is replaced by the host's domain.
     pub pubsub_domain: Vec<String>,
+    /// Who may create a PubSub node.
+    pub node_creators: NodeCreators,
+    /// How long a device has no connection before webhooks get `device.offline`.
+    pub device_offline_seconds: u64,
     /// The contact addresses of the people who run the host (XEP-0157).
     pub contact: ContactConfig,
     /// The limits for file uploads by the host's accounts.
@@ -127,6 +131,8 @@ impl Default for HostConfig {
             rooms: true,
             rooms_domain: None,
             room_creators: RoomCreators::default(),
+            node_creators: NodeCreators::default(),
+            device_offline_seconds: HostProfile::default().device_offline_seconds,
             lock_new_rooms: true,
             replay_read_messages: true,
             pubsub: true,
@@ -219,6 +225,20 @@ impl ConfigSection for HostConfig {
         ),
         restart("pubsub", &FieldBinding(|host: &mut Self| &mut host.pubsub, BoolRule)),
         restart("pubsub_domain", &FieldBinding(|host: &mut Self| &mut host.pubsub_domain, PubSubDomainsRule)),
+        live(
+            "node_creators",
+            &FieldBinding(
+                |host: &mut Self| &mut host.node_creators,
+                ChoiceRule(&[("operator", NodeCreators::Operator), ("accounts", NodeCreators::Accounts)]),
+            ),
+        ),
+        live(
+            "device_offline_seconds",
+            &FieldBinding(
+                |host: &mut Self| &mut host.device_offline_seconds,
+                IntegerRule { min: 1, max: 86_400, unit: "seconds" },
+            ),
+        ),
         live(
             "mechanisms",
             &FieldBinding(

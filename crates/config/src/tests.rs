@@ -203,7 +203,7 @@ fn each_error_names_location_and_allowed_values() {
             "/etc/s.toml:5:1: host.0.keeep: is not a known setting; did you mean keep?; allowed: domain, certificate, key, acme, \
          client_authorities, client_crls, client_common_names, keep, archive, archive_days, registration, users_invite, \
          users_delete_account, sealed, direct_chats, anonymous, refuse_lookalikes, removed_name_days, see_other_host, rooms, rooms_domain, room_creators, lock_new_rooms, replay_read_messages, pubsub, \
-         pubsub_domain, mechanisms, login, contact, upload",
+         pubsub_domain, node_creators, device_offline_seconds, mechanisms, login, contact, upload",
             "/etc/s.toml:7:10: log.filter: is \"==\": invalid filter directive; allowed: error, warn, info, debug or \
          trace, with optional per-module levels such as \"info,stentor_net=debug\"",
             "/etc/s.toml:8:10: log.format: is \"jsn\"; did you mean \"json\"?; allowed: \"auto\", \"pretty\", \"json\"",

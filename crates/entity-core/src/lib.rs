@@ -86,8 +86,8 @@ pub use archive::{FullTextFilter, fold_for_search};
 pub use delivery::{InboundDispatch, InboundQueue};
 pub use domains::{
     ArchiveRetention, DomainRecord, DomainRole, DomainState, DomainTable, HostProfile, HostRules,
-    OPERATOR_TENANT, RemovalStep, RoomCreators, ServedDomain, UploadLimits, VirtualHost, catalog,
-    closed_error, erasure,
+    NodeCreators, OPERATOR_TENANT, RemovalStep, RoomCreators, ServedDomain, UploadLimits, VirtualHost,
+    catalog, closed_error, erasure,
 };
 pub use hosts::{
     ComponentConfig, ComponentPrivileges, DelegationTable, FederationConfig, HostService, Hosts, IceServer,

@@ -97,7 +97,7 @@ impl JobContext {
             self.run_block_list_fetcher(),
             self.recheck_logins(),
             self.empty_trash(),
-            self.record_room_authors(),
+            self.record_authors(),
             self.expire_messages(),
             self.clean_uploads(upload_admin),
         );

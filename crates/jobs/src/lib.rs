@@ -22,6 +22,7 @@
 //! | `groups/` | reads and changes groups, also for an LDAP directory and an import |
 //! | `webhooks/` | signs and posts the events of the queues that this member owns, and executes the actions and requests of scripts |
 
+pub mod authors;
 pub mod block_lists;
 pub mod bytestreams;
 pub mod certificates;
@@ -32,6 +33,7 @@ mod error;
 mod expiry_time;
 pub mod groups;
 pub mod health;
+pub mod item_pages;
 mod job;
 pub mod limits;
 pub mod log_pages;
@@ -41,7 +43,6 @@ pub mod push;
 pub mod registry;
 pub mod requests;
 mod retention;
-pub mod room_authors;
 pub mod trash;
 mod uploads;
 pub mod walk;

@@ -3,6 +3,7 @@
 //!
 //! The list is a macro, so that a call to a listener that does nothing costs nothing.
 
+pub(crate) mod authorship;
 pub(crate) mod block_lists;
 pub(crate) mod components;
 pub(crate) mod conversations;
@@ -19,7 +20,6 @@ pub(crate) mod scripts;
 pub(crate) mod subscriptions;
 pub(crate) mod trace;
 pub(crate) mod webhooks;
-pub(crate) mod written_rooms;
 pub(crate) mod xep_0065_proxy;
 pub(crate) mod xep_0452_mentions;
 
@@ -46,11 +46,12 @@ macro_rules! each_of_account {
             subscriptions::AccountMucSub,
             trace::TraceListener,
             webhooks::AccountWebhooks,
+            webhooks::DeviceEvents,
             xep_0065_proxy::BytestreamProxyListener,
             xep_0452_mentions::AccountMentions,
             erased_names::ErasedNames,
             // Last, since it reads what the others send.
-            written_rooms::WrittenRooms,
+            authorship::Authorship,
         )
     };
 }

@@ -147,6 +147,7 @@ pub struct User {
     preferences: Option<Box<ArchivePreferences>>,
     uncopied: LazyBox<UncopiedMessages>,
     latest_notifications: LazyBox<LatestNotifications>,
+    open_requests: LazyBox<boundaries::OpenRequests>,
     /// Tokens of people whom the user has invited (XEP-0379).
     preauth_tokens: LazyBox<PreauthTokens>,
     /// Streams that have ended.
@@ -205,6 +206,7 @@ impl Entity for User {
             preferences: None,
             uncopied: LazyBox::default(),
             latest_notifications: LazyBox::default(),
+            open_requests: LazyBox::default(),
             preauth_tokens: LazyBox::default(),
             streams: BTreeMap::new(),
             queries: PendingQueries::default(),
@@ -373,6 +375,7 @@ impl User {
     }
 
     fn dispatch_event(&mut self, now: Now, event: EntityEvent, effects: &mut Effects) {
+        self.withdraw_expired(now, effects);
         let Some(event) = self.pass_or_park(event, effects) else { return };
         match event {
             EntityEvent::Session(session, FromSession::AckRequest { attachment })

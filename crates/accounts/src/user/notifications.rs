@@ -4,6 +4,7 @@
 use super::{User, xep_0492_muted};
 use stentor_engine::QueryResult;
 use stentor_entity_core::node_model::item;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::stanza::notification_filter::{self, NotificationKind};
 use stentor_xmpp::{BareJid, MessageType, Stanza};
 
@@ -19,10 +20,12 @@ impl User {
         (!is_own && !self.is_from_blocked(stanza)).then_some(kind)
     }
 
-    /// The reason for notifying the person of a stanza: it counts, the account is active, and its chat is not muted.
-    /// `unix` is the time, in milliseconds since 1970 UTC.
+    /// The reason for notifying the person of a stanza: it counts or its node asks for that, the account is active, and
+    /// its chat is not muted. `unix` is the time, in milliseconds since 1970 UTC.
     pub(crate) fn notification_kind(&self, stanza: &Stanza, unix: u64) -> Option<NotificationKind> {
-        let kind = self.counted_kind(stanza, None)?;
+        let is_waking = || NotificationMetadata::is_waking(stanza) && !self.is_from_blocked(stanza);
+        let kind =
+            self.counted_kind(stanza, None).or_else(|| is_waking().then_some(NotificationKind::Message))?;
         (self.status().check_active().is_ok() && !self.is_muted(stanza, unix)).then_some(kind)
     }
 

@@ -265,9 +265,7 @@ impl User {
                 );
             }
         };
-        if !self.has_capacity_for(delivery, stanza.size())
-            && !self.evict_for_backend(now, stanza.size(), effects)
-        {
+        if !self.has_capacity_for(delivery, &stanza) && !self.evict_for_backend(now, &stanza, effects) {
             self.report_full_inbox(effects);
             return self.reject_reliable(now, client, &stanza, self.inbox_full_error(), effects);
         }
@@ -302,7 +300,7 @@ impl User {
         }
         let decision = self.message_handling(StanzaDirection::Received, stanza);
         if is_reliable || delivery == DeliveryDecision::Offline {
-            if !self.has_capacity_for(delivery, stanza.size())
+            if !self.has_capacity_for(delivery, stanza)
                 && !self.evict_from_inbox(now, stanza, decision.is_archived, effects)
             {
                 self.report_full_inbox(effects);
@@ -413,6 +411,9 @@ impl User {
             // delivery, and only somebody who was shown the resource knows it. Roster requests are not delivered,
             // since only the server changes rosters.
             (AddressMatch::Match, Some(index)) if !is_request || !stanza.has_child("query", ns::ROSTER) => {
+                if is_request {
+                    self.expect_response(stanza);
+                }
                 self.reply(index, stanza, effects);
                 self.emit(now, AccountFact::DeliveredTransient(stanza), effects);
                 ForwardOutcome::Accepted

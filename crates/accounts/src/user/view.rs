@@ -318,13 +318,11 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.share_contacts(self.now, update, self.out.effects)
     }
 
-    /// The stanzas that this event has sent to rooms of this server so far.
-    pub(crate) fn sent_to_rooms(&self) -> impl Iterator<Item = (&BareJid, &Stanza)> {
+    /// The stanzas that this event has sent to other entities so far.
+    pub(crate) fn sent(&self) -> impl Iterator<Item = (&EntityKey, &Stanza)> {
         self.out.effects.outgoing().iter().filter_map(|effect| match effect {
-            OutgoingEffect::Event(EntityKey::Room(room), EntityEvent::Relay(stanza)) => Some((room, stanza)),
-            OutgoingEffect::Event(EntityKey::Room(room), EntityEvent::Forward(forward)) => {
-                Some((room, &forward.stanza))
-            }
+            OutgoingEffect::Event(entity, EntityEvent::Relay(stanza)) => Some((entity, stanza)),
+            OutgoingEffect::Event(entity, EntityEvent::Forward(forward)) => Some((entity, &forward.stanza)),
             _ => None,
         })
     }

@@ -10,6 +10,7 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
         &["message.offline", "message.received", "message.sent"],
         "account from? to? message_id? archive_id? +body? +xml",
     ),
+    ("MessageRefused", &["message.refused"], "account to message_id condition +reason"),
     ("RoomMessage", &["room.message"], "room from? author? message_id? archive_id? +body? +xml"),
     ("RoomSubject", &["room.subject"], "room from? author? message_id? archive_id? +subject? +xml"),
     (
@@ -24,12 +25,14 @@ const EVENTS: &[(&str, &[&str], &str)] = &[
     ("Item", &["item.published"], "service node item_id? publisher? +xml"),
     ("Pep", &["pep.published"], "account node item_id +xml"),
     ("Account", &["account.created", "account.disabled", "account.enabled", "account.removed"], "account"),
+    ("DeviceOnline", &["device.online"], "account resource"),
+    ("DeviceOffline", &["device.offline"], "account resource cause"),
     ("Report", &["report.created"], "account reported reason report_id full_report_id +comment"),
     ("Dropped", &["webhook.dropped"], "count"),
     ("Test", &["webhook.test"], "webhook"),
 ];
 
-/// The further fields of each event that has a `message_id`. They are not required, because a waiting event may be from an
+/// The further fields of each event that has an `archive_id`. They are not required, because a waiting event may be from an
 /// earlier release.
 const RELATION_FIELDS: [&str; 4] = ["kind", "target_message_id?", "target_archive_id?", "origin_id?"];
 
@@ -40,7 +43,7 @@ fn reference(name: &str) -> Value {
 fn data(fields: &str) -> Value {
     let mut properties = Map::new();
     let mut required = Vec::new();
-    let relation: &[&str] = if fields.contains("message_id") { &RELATION_FIELDS } else { &[] };
+    let relation: &[&str] = if fields.contains("archive_id") { &RELATION_FIELDS } else { &[] };
     for field in fields.split(' ').chain(relation.iter().copied()) {
         let name = field.trim_matches(['+', '?']);
         let schema = match name {

@@ -1,8 +1,8 @@
-//! Finds what a person has written in rooms, for an export or an erasure. It reads the store, and loads no room.
+//! Finds what a person has written in rooms and nodes, for an export or an erasure. It reads the store, and loads none.
 
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityKey, LogRow, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::collection::WRITTEN_ROOMS;
+use stentor_entity_core::account_model::collection::AUTHORSHIP;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_xmpp::BareJid;
 
@@ -12,32 +12,39 @@ use crate::log_pages::LogPages;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
-/// The rooms of a host, or of all hosts, in which an existing account may have written.
-pub(super) async fn written_rooms(
+/// The rooms and nodes of a host, or of all hosts, in which an existing account may have written.
+pub(super) async fn written_in(
     context: &AdminContext,
     caller: &Caller,
     scope: Option<&str>,
     account: &BareJid,
 ) -> OperationResult<Vec<EntityKey>> {
-    if !context.are_room_authors_recorded().await? {
-        return rooms_of(context, caller, scope, account).await;
+    if !context.are_authors_recorded().await? {
+        let mut entities = rooms_of(context, caller, scope, account).await?;
+        let mut walk = EntityWalk::new(context, WalkTarget::Nodes, scope);
+        while let Some(nodes) = walk.next_page().await? {
+            entities.extend(nodes);
+        }
+        return Ok(entities);
     }
     let (owner, hosts) = (EntityKey::User(account.clone()), context.hosts());
-    let is_in_scope = |room: &BareJid| match scope {
-        Some(host) => hosts.muc_domain(host) == Some(room.domain()),
-        None => hosts.is_room_service(room.domain()),
+    let entity_in_scope = |address: BareJid| match address.domain() {
+        service if scope.is_some_and(|host| hosts.host_of_source(service) != host) => None,
+        service if hosts.is_room_service(service) => Some(EntityKey::Room(address)),
+        service if hosts.is_pubsub_service(service) => Some(EntityKey::Node(address)),
+        _ => None,
     };
-    let mut rooms = Vec::new();
+    let mut entities = Vec::new();
     let mut after = None;
     loop {
-        let query = StoreQuery::Records { collection: WRITTEN_ROOMS, after, limit: WALK_PAGE_SIZE as u32 };
+        let query = StoreQuery::Records { collection: AUTHORSHIP, after, limit: WALK_PAGE_SIZE as u32 };
         let mut results = context.read_with_retry(&owner, vec![query]).await?;
         let Some(QueryResult::Records(records)) = results.pop() else { return Err(ControlError::failed()) };
         let page = records.iter().filter_map(|record| BareJid::parse(&record.key).ok());
-        rooms.extend(page.filter(is_in_scope).map(EntityKey::Room));
+        entities.extend(page.filter_map(entity_in_scope));
         after = records.get(WALK_PAGE_SIZE - 1).map(|last| last.key.clone());
         if after.is_none() {
-            return Ok(rooms);
+            return Ok(entities);
         }
     }
 }

@@ -39,6 +39,8 @@ pub mod login_check;
 mod member_plan;
 pub mod memberships;
 pub mod message_lookup;
+pub mod node_declaration;
+pub mod node_details;
 pub mod nodes;
 pub mod overview;
 pub mod owned_rooms;
@@ -204,7 +206,10 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<sending::Send>(),
     OperationEntry::new::<sending::SendStanza>(),
     OperationEntry::new::<nodes::Create>(),
+    OperationEntry::new::<node_declaration::Set>(),
     OperationEntry::new::<nodes::List>(),
+    OperationEntry::new::<node_details::Show>(),
+    OperationEntry::new::<node_details::Items>(),
     OperationEntry::new::<nodes::Delete>(),
     OperationEntry::new::<nodes::Subscribe>(),
     OperationEntry::new::<nodes::Unsubscribe>(),

@@ -1,12 +1,17 @@
-//! `stentor node`: the nodes at the first PubSub service of an account's domain. Each operation acts in that account's
-//! name.
+//! `stentor node`: the operations that act in an account's name, at the first PubSub service of its domain. Also what
+//! all operations on nodes share.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
+use stentor_entity_core::node_model::address::node_address;
+use stentor_entity_core::node_model::options::{NodeOptionValues, collect_options, field_name};
 use stentor_entity_core::node_option_range_warning;
+use stentor_entity_core::protocol::node_commands::DeleteNode;
+use stentor_entity_core::protocol::{InternalRequest, IqPayload};
 use stentor_entity_core::xep_0004_forms::{self as forms, FormField};
 use stentor_xml::{Element, ElementBuilder, ElementRef};
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -14,8 +19,9 @@ use stentor_xmpp::{BareJid, IqType, ns};
 use super::room_settings::SettingAssignment;
 use super::sending::validate_text;
 use crate::cli::{CliError, CliSession, table};
-use crate::inputs::AccountJid;
+use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::submit::to_node_error;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, CursorPage, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -45,40 +51,13 @@ impl Operation for Create {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        let mut warnings = Vec::new();
-        for option in &self.options {
-            validate_text(&option.to_string())?;
-            warnings.extend(node_option_range_warning(&option.name, &option.value));
-        }
-        let default = ElementBuilder::new("pubsub", ns::PUBSUB_OWNER).open("default", ns::PUBSUB_OWNER);
-        let default = send_request(context, &self.jid, IqType::Get, default).await?;
-        let known: Vec<_> = response_items(&default)
-            .flat_map(ElementRef::children)
-            .filter_map(|field| Some((field.attribute("var")?, field.attribute("type").unwrap_or_default())))
-            .collect();
-        let field = |option: &'_ SettingAssignment| {
-            let short_name = option.name.strip_prefix("pubsub#").unwrap_or(option.name.as_str());
-            let found = known.iter().find(|(name, _)| name.strip_prefix("pubsub#") == Some(short_name));
-            found.copied().ok_or_else(|| {
-                ControlError::refused(format!(
-                    "a node has no option {}; check the spelling against XEP-0060",
-                    option.name
-                ))
-            })
-        };
-        // A repeated option adds a value to a list, and replaces any other value.
-        let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
-        for option in &self.options {
-            let (name, kind) = field(option)?;
-            let values = values_by_name.entry(name).or_default();
-            if !kind.ends_with("-multi") {
-                values.clear();
-            }
-            values.push(&option.value);
-        }
-        let fields = values_by_name.into_iter().map(|(name, values)| FormField {
+        service(context, self.jid.domain())?;
+        context.send_command(&self.jid, EntityCommand::Describe).await?;
+        let (options, warnings) = parse_options(&self.options)?;
+        let fields: Vec<_> = options.iter().map(|(name, values)| (field_name(name), values)).collect();
+        let fields = fields.iter().map(|(name, values)| FormField {
             name,
-            values,
+            values: values.iter().map(String::as_str).collect(),
             ..FormField::default()
         });
         let form = forms::write("submit", &format!("{}#node_config", ns::PUBSUB), fields);
@@ -95,12 +74,17 @@ impl Operation for Create {
 
 /// Delete a node with its items and subscriptions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[command(allow_missing_positional = true)]
 #[serde(deny_unknown_fields)]
 pub struct Delete {
-    /// The owner's address
-    pub jid: AccountJid,
+    /// The owner's address. Without it, the node is deleted whoever owns it
+    pub jid: Option<AccountJid>,
     /// The node's name
     pub node: String,
+    /// Without an owner's address: the domain, or one of its PubSub services [default: the first domain]
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<DomainInput>,
 }
 
 impl Operation for Delete {
@@ -109,13 +93,32 @@ impl Operation for Delete {
     type Output = Done;
 
     fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid).detail(self.node.clone())
+        match &self.jid {
+            Some(jid) => OperationTarget::account(jid).detail(self.node.clone()),
+            None => node_target(self.host.as_ref(), &self.node),
+        }
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
-        send_request(context, &self.jid, IqType::Set, verb(ns::PUBSUB_OWNER, "delete", &self.node)?)
-            .await
-            .and(Done::OK)
+    fn validate(&self) -> OperationResult<()> {
+        if self.jid.is_some() && self.host.is_some() {
+            return Err(ControlError::bad_request(
+                "the owner's address names the domain; leave out `jid` or `host`",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+        if let Some(owner) = &self.jid {
+            let delete = verb(ns::PUBSUB_OWNER, "delete", &self.node)?;
+            return send_request(context, owner, IqType::Set, delete).await.and(Done::OK);
+        }
+        let level = context.administration.level();
+        level
+            .require(FormatLevel::NEWEST, "deleting a node without its owner")
+            .map_err(ControlError::not_configured)?;
+        let node = node_entity(context, caller, self.host.as_ref(), &self.node)?;
+        send_command(context, &node, DeleteNode {}).await.and(Done::OK)
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
@@ -309,9 +312,67 @@ pub(super) fn service(context: &AdminContext, domain: &str) -> OperationResult<B
     let service = context.hosts().pubsub_domain(domain).and_then(|service| BareJid::parse(service).ok());
     service.ok_or_else(|| {
         ControlError::not_found(format!(
-            "{domain} has no PubSub service on this server; configure one for the domain"
+            "{domain} has no PubSub service on this server; set `pubsub = true` for the domain, and restart"
         ))
     })
+}
+
+/// The target of an operation that names a node, and perhaps its domain or service.
+pub(super) fn node_target(host: Option<&DomainInput>, node: &str) -> OperationTarget {
+    OperationTarget::domain_or_default(host.map(|host| host.as_str())).detail(node.to_owned())
+}
+
+/// The entity of a node at the named service, at the first service of the named domain, or else at that of the
+/// caller's domain or of the first one.
+pub(super) fn node_entity(
+    context: &AdminContext,
+    caller: &Caller,
+    host: Option<&DomainInput>,
+    node: &str,
+) -> OperationResult<EntityKey> {
+    validate_text(node)?;
+    let service = match host.filter(|host| context.hosts().is_pubsub_service(host)) {
+        Some(service) => BareJid::parse(service).map_err(ControlError::unexpected)?,
+        None => service(context, &context.scope(host, caller)?.unwrap_or_else(|| context.first_host()))?,
+    };
+    context.require_open(service.domain())?;
+    let address = node_address(&service, node);
+    address
+        .map(EntityKey::Node)
+        .ok_or_else(|| ControlError::bad_request("the node's name is too long; choose a shorter one"))
+}
+
+/// Sends a node a request of the operator, and returns its response.
+pub(super) async fn send_command<R: InternalRequest>(
+    context: &AdminContext,
+    node: &EntityKey,
+    request: R,
+) -> OperationResult<R::Response> {
+    let command = EntityCommand::Request(request.to_command(node.jid()));
+    let Some(CommandReply::Response(response)) = context.administration.request(node.clone(), command).await
+    else {
+        return Err(ControlError::failed());
+    };
+    match response.error() {
+        Some(error) => Err(to_node_error(error)),
+        None => R::Response::decode(response.payload().as_ref()).ok_or_else(ControlError::failed),
+    }
+}
+
+/// The values of options, and a warning for each number that the node will not use as it is.
+pub(super) fn parse_options(
+    options: &[SettingAssignment],
+) -> OperationResult<(NodeOptionValues, Vec<String>)> {
+    let mut warnings = Vec::new();
+    for option in options {
+        validate_text(&option.to_string())?;
+        warnings.extend(node_option_range_warning(&option.name, &option.value));
+    }
+    let values =
+        collect_options(options.iter().map(|option| (&*option.name, &*option.value))).map_err(|name| {
+            ControlError::refused(format!("a node has no option {name}; `node show` lists those of any node"))
+        })?;
+    Ok((values, warnings))
 }
 
 fn verb(namespace: &str, name: &str, node: &str) -> OperationResult<ElementBuilder> {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
-    DeclaredPerson, RoomDeclaration, RoomDeclared, UserRoomPolicy,
+    DeclaredPerson, RoomDeclaration, RoomDeclared, UserCreatedPolicy,
 };
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
@@ -109,11 +109,11 @@ pub struct DeclaredRoom {
 }
 
 impl Set {
-    fn policy(&self) -> UserRoomPolicy {
+    fn policy(&self) -> UserCreatedPolicy {
         match self.if_user_created {
-            None | Some(UserRoomAction::Keep) => UserRoomPolicy::Keep,
-            Some(UserRoomAction::Refuse) => UserRoomPolicy::Refuse,
-            Some(UserRoomAction::TakeOver) => UserRoomPolicy::TakeOver,
+            None | Some(UserRoomAction::Keep) => UserCreatedPolicy::Keep,
+            Some(UserRoomAction::Refuse) => UserCreatedPolicy::Refuse,
+            Some(UserRoomAction::TakeOver) => UserCreatedPolicy::TakeOver,
         }
     }
 
@@ -137,13 +137,10 @@ impl Operation for Set {
         let mut parts: Vec<String> =
             changes(&self.settings, &self.values).into_iter().map(|change| change.name).collect();
         let ranked = self.ranked().map(|(person, rank)| format!("{} {}", rank.name(), person.jid));
-        let mut people = ranked.chain(self.remove.iter().map(|jid| format!("none {jid}")));
-        parts.extend(people.by_ref().take(AUDIT_ADDRESSES_MAX));
-        let further = people.count();
-        parts.extend((further > 0).then(|| format!("and {further} more")));
+        parts.extend(audited_people(ranked.chain(self.remove.iter().map(|jid| format!("none {jid}")))));
         parts.extend(self.remove_others.then(|| "remove others".to_owned()));
         parts.extend(self.keep_bans.then(|| "keep bans".to_owned()));
-        parts.extend((self.policy() == UserRoomPolicy::TakeOver).then(|| "take over".to_owned()));
+        parts.extend((self.policy() == UserCreatedPolicy::TakeOver).then(|| "take over".to_owned()));
         OperationTarget::room(&self.room).detail(parts.join(", "))
     }
 
@@ -241,10 +238,18 @@ impl Operation for Set {
     }
 }
 
+/// The first people of a declaration for the audit log, and the number of the others.
+pub(super) fn audited_people(mut people: impl Iterator<Item = String>) -> Vec<String> {
+    let mut parts: Vec<String> = people.by_ref().take(AUDIT_ADDRESSES_MAX).collect();
+    let further = people.count();
+    parts.extend((further > 0).then(|| format!("and {further} more")));
+    parts
+}
+
 /// The warnings that people whom the caller has not named may read the room.
 fn room_warnings(declaration: &RoomDeclaration, declared: &RoomDeclared) -> Vec<String> {
     let mut warnings = Vec::new();
-    if declared.was_user_created && declaration.if_user_created == UserRoomPolicy::Keep {
+    if declared.was_user_created && declaration.if_user_created == UserCreatedPolicy::Keep {
         warnings.push(
             "a user has created this room, and has chosen its other people and settings; \
              `if_user_created` can refuse such a room, or take it over"

@@ -5,8 +5,9 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, EntityKey};
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel};
 use stentor_entity_core::RouteTarget;
+use stentor_entity_core::protocol::accounts::RecordAuthorship;
 use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_xml::{Element, ElementBuilder};
@@ -24,7 +25,7 @@ use crate::{
 /// Send a message in an account's name
 ///
 /// The message is archived, and the account's own devices get a copy. Errors from the recipient's server or
-/// from a room are sent to the account.
+/// from a room are sent to the account, and cause the webhook event `message.refused`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Send {
@@ -207,7 +208,7 @@ impl Operation for Publish {
         let key @ EntityKey::Node(_) = hosts.handler_key(&publication, EntityKey::Service(service)) else {
             return Err(ControlError::bad_request("the node name is not valid; choose another name"));
         };
-        let request = IdempotentRequest::new(key, self.idempotency_key.as_deref(), &self)?;
+        let request = IdempotentRequest::new(key.clone(), self.idempotency_key.as_deref(), &self)?;
         // A receipt from before format level 4 is scoped to the node's name.
         if let Some(first) = request.previous_result(context).await? {
             return Ok(first);
@@ -219,6 +220,12 @@ impl Operation for Publish {
         context.send_command(&self.from, EntityCommand::Describe).await?;
         let status = context.permits(&self.from).await?.status;
         status.check_active().map_err(|stopped| ControlError::refused(stopped.to_string()))?;
+        // Below this level, the job that searches all nodes is yet to come.
+        if context.administration.level() >= FormatLevel::NEWEST {
+            context
+                .send_request(&self.from, RecordAuthorship { addresses: vec![key.jid().to_string()] })
+                .await?;
+        }
         request.submit(context, &publication).await
     }
 

@@ -207,13 +207,13 @@ impl Operation for Import {
         }
         let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
         let request = request.ok_or_else(|| ControlError::bad_request("the batch is not valid JSON"))?;
-        // Below this level, the job that searches all rooms is yet to come.
-        if let EntityKey::Room(room) = &key
+        // Below this level, the job that searches all rooms and nodes is yet to come.
+        if let EntityKey::Room(address) | EntityKey::Node(address) = &key
             && context.administration.level() >= stentor_engine::FormatLevel::NEWEST
         {
-            let with_room = |author| (author, [room.to_string()].into());
+            let with_address = |author| (author, [address.to_string()].into());
             context
-                .add_written_rooms(stored::authors_in(&request).into_iter().map(with_room).collect())
+                .add_authorship(stored::authors_in(&request).into_iter().map(with_address).collect())
                 .await?;
         }
         let reply = context.administration.request(key, request).await;

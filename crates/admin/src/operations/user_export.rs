@@ -1,11 +1,13 @@
 //! `user.export`: one person's data as a document of XEP-0227, for the API and for pages.
 
+use crate::item_pages::ItemPages;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use stentor_engine::{EntityKey, QueryResult};
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::node_model::address::node_name;
 use stentor_entity_core::transfer::stanza_text;
 use stentor_entity_core::{ArchiveIds, protocol};
 use stentor_import::{ImportSpool, write_personal_export};
@@ -16,7 +18,7 @@ use stentor_xmpp::BareJid;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use super::authored_messages::{for_each_message, written_rooms};
+use super::authored_messages::{for_each_message, written_in};
 use super::transfer;
 use crate::inputs::AccountJid;
 use crate::limits::{CONCURRENT_EXPORTS_MAX, EXPORT_BYTES_MAX};
@@ -27,7 +29,7 @@ use crate::{
 
 static EXPORT_PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_EXPORTS_MAX);
 
-/// Export an account's data and its room messages as XEP-0227, without its credentials, push registrations and uploaded files
+/// Export an account's data with its room messages and PubSub items as XEP-0227, without its credentials, push registrations and uploaded files
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {
@@ -78,9 +80,17 @@ impl Operation for Export {
             spool = add_records(spool, owner.clone(), page.pieces).await?;
         }
         let predecessor = context.administration.removed_until(self.jid.0.clone()).await;
-        for room in written_rooms(context, caller, scope.as_deref(), &self.jid).await? {
-            let messages = room_messages(context, &room, &self.jid, predecessor, &mut size).await?;
-            spool = add_records(spool, TransferOwner::Room(room.jid().to_string()), messages).await?;
+        for entity in written_in(context, caller, scope.as_deref(), &self.jid).await? {
+            let address = entity.jid();
+            let (owner, records) = if let EntityKey::Node(_) = entity {
+                let name = node_name(address).unwrap_or_default().into();
+                let items = node_items(context, &entity, &self.jid, predecessor, &mut size).await?;
+                (TransferOwner::Node { service: address.domain().to_owned(), name }, items)
+            } else {
+                let messages = room_messages(context, &entity, &self.jid, predecessor, &mut size).await?;
+                (TransferOwner::Room(address.to_string()), messages)
+            };
+            spool = add_records(spool, owner, records).await?;
         }
         let mut xml = Vec::new();
         let xml = run_blocking(move || {
@@ -152,6 +162,27 @@ async fn room_messages(
     Ok(messages)
 }
 
+/// The account's items in a node, each with its position. `predecessor` is as for [`room_messages`].
+async fn node_items(
+    context: &AdminContext,
+    node: &EntityKey,
+    account: &BareJid,
+    predecessor: Option<u64>,
+    size: &mut ExportSize,
+) -> OperationResult<Vec<(u64, TransferRecord)>> {
+    let mut own = Vec::new();
+    let mut pages = ItemPages::new(context, node);
+    while let Some(items) = pages.next_page().await? {
+        for (id, item) in items {
+            if item.by.as_deref() == Some(account.as_str()) && Some(item.at) > predecessor {
+                size.add(id.len() + item.xml.len())?;
+                own.push(item.export(String::new(), id));
+            }
+        }
+    }
+    Ok(own)
+}
+
 async fn add_records(
     spool: ImportSpool,
     owner: TransferOwner,
@@ -169,12 +200,12 @@ async fn add_records(
 /// An XML comment that says what the document lacks. Somebody who downloads it from a page gets no other report.
 fn omissions_comment(unreadable: usize, is_one_domain: bool, has_predecessor: bool) -> String {
     let mut comment = format!(
-        "<!-- This export does not contain the password, devices, push registrations, uploaded files, items in \
-         PubSub services, memberships of groups and rooms, entries of the audit log, {NOT_EXPORTED}. Of the messages \
-         in rooms, it lacks those on other servers, and those that were imported without their author."
+        "<!-- This export does not contain the password, devices, push registrations, uploaded files, memberships of \
+         groups, rooms and PubSub nodes, entries of the audit log, {NOT_EXPORTED}. Of the messages in rooms and the \
+         items in PubSub services, it lacks those on other servers, and those that were imported without their author."
     );
     if is_one_domain {
-        comment += " It also lacks those in the rooms of this server's other domains.";
+        comment += " It also lacks those in the rooms and nodes of this server's other domains.";
     }
     if has_predecessor {
         comment += " It also lacks those from before this account, whose name an earlier account had.";

@@ -33,7 +33,8 @@ const AGREEMENTS: &[SectionAgreement] = &[
         "host",
         "domain client_authorities client_crls client_common_names keep archive archive_days registration \
          users_invite users_delete_account sealed direct_chats anonymous refuse_lookalikes removed_name_days rooms \
-         rooms_domain room_creators lock_new_rooms replay_read_messages pubsub pubsub_domain mechanisms",
+         rooms_domain room_creators lock_new_rooms replay_read_messages pubsub pubsub_domain node_creators \
+         device_offline_seconds mechanisms",
         "certificate key acme see_other_host",
     ),
     section("host.login", "provider authority recheck_seconds", "timeout_seconds calls_max written_for"),

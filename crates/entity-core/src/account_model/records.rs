@@ -19,8 +19,8 @@ pub mod collection {
     pub const MEMBERSHIPS: Collection = Collection("memberships");
     /// One record for each subscription to a room, beyond those that are loaded with the account.
     pub const SUBSCRIPTIONS: Collection = Collection("subscriptions");
-    /// An empty record for each room of this server that may have messages of the account.
-    pub const WRITTEN_ROOMS: Collection = Collection("written");
+    /// An empty record for each room or node of this server that may have messages or items of the account.
+    pub const AUTHORSHIP: Collection = Collection("written");
     /// Single records, such as the roster's version, the last logout, and the log entries that one client has and
     /// others still need.
     pub const STATE: Collection = Collection("state");

@@ -1,8 +1,9 @@
 //! Erases what other entities have of a removed account.
 //!
 //! - A room makes the person's messages anonymous tombstones.
-//! - An account removes the roster item. Its messages are deleted as the account's owner would delete them.
-//! - A node removes the person's items.
+//! - An account removes the roster item, and the notifications of the person's items. Its messages are deleted as the
+//!   account's owner would delete them.
+//! - A node removes the person's items, and their notifications for other servers. So does such a server's queue.
 //!
 //! Rooms and accounts also forget the person as a sender. So the command may be sent only once the removed account
 //! will retransmit nothing.

@@ -59,8 +59,8 @@ pub enum AdminCommand {
     Regroup(BTreeMap<String, String>),
     /// To a room: compute the occupant id (XEP-0421) of this bare address, which is the response.
     OccupantId(String),
-    /// To an account, a room or a node: erase a batch of what it has of a removed account. The response is
-    /// [`erasure::ErasureResult`].
+    /// To an account, a room, a node or another server's entity: erase a batch of what it has of a removed account. The
+    /// response is [`erasure::ErasureResult`].
     Erase(erasure::ErasureCommand),
 }
 

@@ -15,7 +15,7 @@ mod table;
 
 pub use access::closed_error;
 pub use host::{OPERATOR_TENANT, VirtualHost};
-pub use profile::{ArchiveRetention, HostProfile, RoomCreators, UploadLimits};
+pub use profile::{ArchiveRetention, HostProfile, NodeCreators, RoomCreators, UploadLimits};
 pub use record::{DomainRecord, DomainState, RemovalStep};
 pub use rules::HostRules;
 pub use table::{DomainRole, DomainTable, ServedDomain};

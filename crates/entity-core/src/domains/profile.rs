@@ -36,6 +36,10 @@ pub struct HostProfile {
     pub locks_new_rooms: bool,
     /// True if the host has a publish-subscribe service.
     pub has_nodes: bool,
+    /// The people who may create a node at its publish-subscribe services.
+    pub node_creators: NodeCreators,
+    /// Seconds for which a device has no connection before webhooks learn that it is offline.
+    pub device_offline_seconds: u64,
     /// The domains of its publish-subscribe services after the first. For a stored host, each is one label followed by
     /// a dot and [`Self::DOMAIN_PLACEHOLDER`].
     pub further_node_domains: Vec<Box<str>>,
@@ -63,6 +67,8 @@ impl Default for HostProfile {
             room_creators: RoomCreators::default(),
             locks_new_rooms: true,
             has_nodes: true,
+            node_creators: NodeCreators::default(),
+            device_offline_seconds: 30,
             further_node_domains: Vec::new(),
             uploads: UploadLimits::default(),
         }
@@ -101,6 +107,16 @@ pub enum RoomCreators {
     Accounts,
     /// Also people from other tenants and other servers.
     Anybody,
+}
+
+/// The people who may create a node at a publish-subscribe service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NodeCreators {
+    /// Nobody. The operator creates nodes.
+    Operator,
+    /// People with an account at a host of the same tenant.
+    #[default]
+    Accounts,
 }
 
 /// The limits for the uploads of one account.

@@ -9,6 +9,7 @@ mod jid_interner;
 pub mod privileged;
 mod routing;
 
+use crate::NodeCreators;
 pub use arrival::InboundRoute;
 pub use by_host::{HostService, ServicesByHost};
 pub use component::{
@@ -320,6 +321,17 @@ impl Hosts {
     /// The settings of the host whose room service has this domain.
     pub fn room_service_host(&self, service: &str) -> Option<&Arc<HostProfile>> {
         Some(self.domains.with_role(service, DomainRole::Rooms)?.profile)
+    }
+
+    /// The people who may create a node at this publish-subscribe service.
+    pub fn node_creators(&self, service: &str) -> NodeCreators {
+        let served = self.domains.with_role(service, DomainRole::Nodes);
+        served.map(|served| served.profile.node_creators).unwrap_or_default()
+    }
+
+    /// False for a host whose clients may address other people only in rooms.
+    pub fn has_direct_chats(&self, domain: &str) -> bool {
+        self.get(domain).is_none_or(|host| host.has_direct_chats)
     }
 
     /// The services of a host, for service discovery: domain and name.

@@ -4,7 +4,7 @@
 use super::{NodeAffiliation, PubSubError};
 use crate::stanza::xep_0059_paging::{self as paging, entry_size};
 use stentor_xml::{Element, ElementBuilder, ElementRef as Xml};
-use stentor_xmpp::{BareJid, Stanza, StanzaCondition, StanzaError, ns};
+use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError, ns};
 
 /// The affiliations that a request asks for (8.9.2).
 pub fn parse_affiliations(verb: Xml<'_>) -> Result<Vec<(BareJid, Option<NodeAffiliation>)>, StanzaError> {
@@ -21,6 +21,18 @@ pub fn parse_affiliations(verb: Xml<'_>) -> Result<Vec<(BareJid, Option<NodeAffi
         changes.push((who, affiliation));
     }
     Ok(changes)
+}
+
+/// The other people whom an owner's request would subscribe or make owners. Each would then get messages with the
+/// sender's text: notifications, or requests for approval.
+pub fn enrolled_others<'a>(verb: Xml<'a>, sender: &'a str) -> impl Iterator<Item = Jid> + use<'a> {
+    let enrolled = verb.children().filter(|entry| {
+        entry.attribute("subscription") == Some("subscribed")
+            || entry.attribute("affiliation") == Some("owner")
+    });
+    enrolled
+        .filter_map(|entry| Jid::parse(entry.attribute("jid")?).ok())
+        .filter(move |jid| jid.bare() != sender)
 }
 
 /// The response to a request for the people with a state at a node. A list that is too long for one response has pages

@@ -3,8 +3,8 @@
 
 use super::item::ItemRecord;
 use super::options::{
-    ITEMS_MAX, MAX, NodeHost, NodeOptionError, OptionText, PAYLOAD_MAX, is_missing_choice, is_noop_option,
-    normalise, row, treats_zero_as_default,
+    ITEMS_MAX, MAX, NodeHost, NodeOptionError, NodeOptionValues, OPTIONS, OptionSpec, OptionText,
+    PAYLOAD_MAX, WAKE, is_missing_choice, is_noop_option, normalise, row, short_name, treats_zero_as_default,
 };
 use crate::stanza::xep_0004_forms::SubmittedForm;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -220,6 +220,11 @@ impl NodeConfig {
         self.value("notification_type") == "normal"
     }
 
+    /// True if a durable notification of a new item wakes its subscriber like a message.
+    pub fn wakes_subscribers(&self) -> bool {
+        self.is_enabled(WAKE)
+    }
+
     /// True if the last item is sent to somebody who subscribes.
     pub fn sends_last_on_subscription(&self) -> bool {
         self.notifies() && self.value("send_last_published_item") != "never"
@@ -271,7 +276,7 @@ impl NodeConfig {
         name: &str,
         values: &[String],
     ) -> Result<(), NodeOptionError> {
-        let name = name.strip_prefix("pubsub#").unwrap_or(name);
+        let name = short_name(name);
         let Some(row) = row(name) else {
             return if is_noop_option(name, values) { Ok(()) } else { Err(NodeOptionError::Unknown) };
         };
@@ -306,6 +311,27 @@ impl NodeConfig {
             }
         }
         Ok(config)
+    }
+
+    /// The configuration of a service's node with these values.
+    pub fn with_values(&self, options: &NodeOptionValues) -> Result<Self, NodeOptionError> {
+        let mut config = self.clone();
+        for (name, values) in options {
+            config.set(NodeHost::Service, name, values)?;
+        }
+        Ok(config)
+    }
+
+    /// The values of all options that have any.
+    pub fn to_values(&self) -> NodeOptionValues {
+        let values = |name| self.values(name).into_iter().map(str::to_owned).collect::<Vec<_>>();
+        let all = OPTIONS.iter().map(|row| (row.0.to_owned(), values(row.0)));
+        all.filter(|(_, values)| !values.is_empty()).collect()
+    }
+
+    /// The options in a form or an export. Other programs do not know ours, so it is there only if it is in use.
+    pub(super) fn listed_options(&self) -> impl Iterator<Item = &'static OptionSpec> {
+        OPTIONS.iter().filter(|row| row.0 != WAKE || self.wakes_subscribers())
     }
 
     /// This configuration with the values of a form. Every field must be an option (7.1.5).

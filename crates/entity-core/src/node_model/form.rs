@@ -2,7 +2,7 @@
 //! (16.4), even if only one value is possible here. Libraries that know the types reject the whole form otherwise.
 
 use super::NodeConfig;
-use super::options::{NodeHost, OPTIONS, OptionType, row};
+use super::options::{NodeHost, OptionType, field_name, row};
 use crate::protocol::InternalElement;
 use crate::protocol::nodes::RosterGroupNames;
 use crate::stanza::xep_0004_forms::{self as forms, FormField, FormOption};
@@ -81,11 +81,16 @@ impl NodeConfig {
             offered.union(&self.values(name).into_iter().collect()).map(|&value| (value, value)).collect()
         };
         let rows =
-            OPTIONS.iter().map(|row| (row, format!("pubsub#{}", row.0), choices(row.0, row.kind(node_host))));
+            self.listed_options().map(|row| (row, field_name(row.0), choices(row.0, row.kind(node_host))));
         let rows: Vec<_> = rows.collect();
+        // XEP-0060 defines `max` only for other fields, and Smack fails if this one is no number.
+        let payload_max = self.payload_max(node_host).map(|max| max.to_string());
         let fields = rows.iter().map(|(row, name, options)| FormField {
             options,
-            values: self.displayed_values(row.0),
+            values: match row.0 {
+                "max_payload_size" => payload_max.as_deref().into_iter().collect(),
+                name => self.displayed_values(name),
+            },
             ..FormField::new(name, row.kind(node_host).field_type(), row.4)
         });
         forms::write(form_type, NODE_CONFIG, fields)

@@ -111,7 +111,7 @@ pub fn id_from_key<'a>(node: &str, key: &'a str) -> Option<&'a str> {
 }
 
 /// The name of the node and the id of the item in the key of a record.
-pub(super) fn split_key(key: &str) -> Option<(&str, &str)> {
+pub fn split_key(key: &str) -> Option<(&str, &str)> {
     key.split_once(SEPARATOR)
 }
 

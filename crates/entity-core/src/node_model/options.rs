@@ -5,6 +5,7 @@
 
 use crate::stanza::xep_0004_forms::parse_bool;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use stentor_xmpp::Jid;
 
 /// Items of a node that keeps as many as possible.
@@ -22,6 +23,13 @@ const DESCRIPTION_MAX: usize = 8_192;
 const TEXTS_MAX: usize = 256;
 /// The value that means the greatest possible number.
 pub(super) const MAX: &str = "max";
+
+/// The only option that XEP-0060 does not register, and its name in a form (XEP-0068 3.4).
+pub(super) const WAKE: &str = "wake_subscribers";
+const WAKE_FIELD: &str = "{urn:stentor:nodes:1}wake_subscribers";
+
+/// The values of options, by their short names.
+pub type NodeOptionValues = BTreeMap<String, Vec<String>>;
 
 /// The location of a node. Some options exist in only one of these locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,6 +191,13 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
         "Remove the items when their publisher goes offline",
     ),
     common_option("item_expire", OptionType::Count(EXPIRY_MAX), MAX, "Seconds until an item is removed"),
+    OptionSpec(
+        WAKE,
+        OptionType::Off,
+        OptionType::Boolean,
+        "0",
+        "Wake sleeping apps for each stored notification",
+    ),
 ];
 
 /// Registered options for things that no node here does, with the values that ask for none of it. Publishing options may
@@ -213,6 +228,35 @@ pub(super) fn row(name: &str) -> Option<&'static OptionSpec> {
     OPTIONS.iter().find(|option_spec| option_spec.0 == name)
 }
 
+/// The name of an option's field in a form.
+pub fn field_name(name: &str) -> String {
+    if name == WAKE { WAKE_FIELD.to_owned() } else { format!("pubsub#{name}") }
+}
+
+/// The short name of the option with this field.
+pub(super) fn short_name(field: &str) -> &str {
+    if field == WAKE_FIELD { WAKE } else { field.strip_prefix("pubsub#").unwrap_or(field) }
+}
+
+/// Collects an operator's assignments. A repeated option adds a value to a list, and replaces any other value.
+///
+/// # Errors
+/// The first name that is no option.
+pub fn collect_options<'a>(
+    assignments: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Result<NodeOptionValues, &'a str> {
+    let mut options = NodeOptionValues::new();
+    for (name, value) in assignments {
+        let option_spec = row(short_name(name)).ok_or(name)?;
+        let values = options.entry(option_spec.0.to_owned()).or_default();
+        if !matches!(option_spec.kind(NodeHost::Service), OptionType::Jids | OptionType::Groups) {
+            values.clear();
+        }
+        values.push(value.to_owned());
+    }
+    Ok(options)
+}
+
 /// True if zero has the effect of the option's default in the table: a node keeps at least one item, and items without a
 /// lifetime do not expire. Zero is not refused, because other servers accept it.
 pub(super) fn treats_zero_as_default(name: &str) -> bool {
@@ -222,7 +266,7 @@ pub(super) fn treats_zero_as_default(name: &str) -> bool {
 /// The warning for an operator if a service would use another number than this one for an option. A number outside the
 /// range is not refused, because a program cannot know each server's limits.
 pub fn node_option_range_warning(name: &str, value: &str) -> Option<String> {
-    let name = name.strip_prefix("pubsub#").unwrap_or(name);
+    let name = short_name(name);
     let OptionType::Count(most) = row(name)?.kind(NodeHost::Service) else { return None };
     let least = u64::from(name == "max_items");
     let count = value.trim().parse::<u64>().ok()?;
@@ -242,7 +286,7 @@ pub(super) fn is_noop_option(name: &str, values: &[String]) -> bool {
 /// True for an empty field of an option that always has one of several values. Converse.js submits each such option in this
 /// way unless it changes it, and Prosody accepts that.
 pub(super) fn is_missing_choice(node_host: NodeHost, name: &str, values: &[String]) -> bool {
-    let Some(option_spec) = row(name.strip_prefix("pubsub#").unwrap_or(name)) else { return false };
+    let Some(option_spec) = row(short_name(name)) else { return false };
     let needs_choice =
         matches!(option_spec.kind(node_host), OptionType::OneOf(_)) && !option_spec.3.is_empty();
     needs_choice && values.iter().all(String::is_empty)
@@ -260,7 +304,7 @@ pub(super) fn describe_allowed_values(name: &str, node_host: NodeHost) -> Option
         OptionType::Jids => format!("at most {TEXTS_MAX} XMPP addresses"),
         OptionType::Groups => format!("at most {TEXTS_MAX} names of at most {TEXT_MAX} characters"),
     };
-    Some(format!("pubsub#{name} must be {values}."))
+    Some(format!("{} must be {values}.", field_name(name)))
 }
 
 /// The values in the normal form, in which they are stored and compared.
@@ -291,6 +335,8 @@ pub(super) fn normalise(
             return Err(error);
         }
         OptionType::Count(_) if value == MAX => MAX.into(),
+        // The form of a personal node has no value for its default.
+        OptionType::Count(_) if value.is_empty() && option_spec.0 == "max_payload_size" => MAX.into(),
         OptionType::Count(most) => match value.parse::<u64>() {
             Ok(0) if treats_zero_as_default(option_spec.0) => Cow::Borrowed(option_spec.3),
             Ok(count) if count >= u64::from(most) => MAX.into(),

@@ -21,12 +21,15 @@ pub struct NodeCreationRecord {
     /// False for a node from before services had shards.
     #[serde(default)]
     pub has_parts: bool,
+    /// True if an operator or a backend has created it. Releases up to 0.4.0 did not record that.
+    #[serde(default, rename = "operator", skip_serializing_if = "std::ops::Not::not")]
+    pub is_by_operator: bool,
 }
 
 impl NodeCreationRecord {
     /// The record of a node that `by` creates at the time `at`.
-    pub fn new(at: u64, by: &str) -> Self {
-        Self { v: 1, at, by: by.into(), has_parts: true }
+    pub fn new(at: u64, by: &str, is_by_operator: bool) -> Self {
+        Self { v: 1, at, by: by.into(), has_parts: true, is_by_operator }
     }
 }
 

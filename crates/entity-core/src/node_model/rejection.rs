@@ -66,6 +66,10 @@ pub enum PubSubError {
     JidRequired,
     /// The subscription options are invalid.
     InvalidOptions,
+    /// Only the operator creates nodes here.
+    CreationReserved,
+    /// The sender's host has no direct chats, and the change would let the sender write to another person.
+    NoDirectChats,
     /// The account has created as many nodes as it may.
     TooManyNodes(u32),
     /// Somebody has published too many items in a minute: the limit, its unit, and the seconds to wait.
@@ -84,6 +88,10 @@ impl PubSubError {
             Self::Busy(max) => format!("{max} requests are already pending. Try again in a few seconds."),
             Self::TooManyIds(max) => {
                 format!("A request can specify at most {max} items. Split it into several requests.")
+            }
+            Self::CreationReserved => "Only the operator can create nodes here.".to_owned(),
+            Self::NoDirectChats => {
+                "Your account cannot subscribe other people, or make them owners.".to_owned()
             }
             Self::SeveralItems => "A request can publish only one item.".to_owned(),
             Self::BadOption(name, node_host) => options::describe_allowed_values(name, node_host)?,
@@ -126,7 +134,7 @@ impl From<PubSubError> for StanzaError {
             R::PresenceRequired => (NotAuthorized, Auth, "presence-subscription-required"),
             R::NotInGroup => (NotAuthorized, Auth, "not-in-roster-group"),
             R::Closed => (NotAllowed, Cancel, "closed-node"),
-            R::Forbidden => (Forbidden, Auth, ""),
+            R::Forbidden | R::CreationReserved | R::NoDirectChats => (Forbidden, Auth, ""),
             R::InvalidJid => (BadRequest, Modify, "invalid-jid"),
             R::NotSubscribed => (UnexpectedRequest, Cancel, "not-subscribed"),
             R::SubscriptionRequired => (NotAuthorized, Auth, "not-subscribed"),

@@ -1,7 +1,7 @@
 //! The import and export of a node's configuration, people and items, for accounts and services alike.
 
 use super::item::{self, ItemRecord};
-use super::options::{ITEMS_MAX, NodeOptionError, OPTIONS};
+use super::options::{ITEMS_MAX, NodeOptionError, field_name};
 use super::{BYTES_MAX, NAME_MAX, NodeAffiliation, NodeConfig, NodeHost, NodeRecord, PubSubError};
 use crate::transfer::invalid_address;
 use stentor_engine::{Now, StoredRecord};
@@ -67,9 +67,13 @@ impl NodeRecord {
     /// The configuration, the affiliations, and the subscriptions that are part of the record.
     pub fn export(&self, name: &str) -> Vec<(u64, TransferRecord)> {
         let values = |option| self.config.values(option).into_iter().map(Into::into).collect::<Vec<_>>();
-        let field = |option| (format!("pubsub#{option}"), values(option));
-        let fields =
-            OPTIONS.iter().map(|row| field(row.0)).filter(|(_, values)| !values.is_empty()).collect();
+        let field = |option| (field_name(option), values(option));
+        let fields = self
+            .config
+            .listed_options()
+            .map(|row| field(row.0))
+            .filter(|(_, values)| !values.is_empty())
+            .collect();
         let affiliations = self.affiliations().map(|(jid, affiliation)| TransferRecord::Affiliation {
             node: name.to_owned(),
             jid: jid.to_owned(),
@@ -98,11 +102,21 @@ pub fn parse_affiliation(jid: &str, name: &str) -> Result<(BareJid, Option<NodeA
 /// The item in a record. An account's items name their node.
 pub fn exported_item(node_host: NodeHost, record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let (node, id) = item::split_key(&record.key)?;
-    let ItemRecord { position, at, xml, by, .. } = ItemRecord::parse(&record.value)?;
-    let node = if node_host == NodeHost::Account { node } else { "" }.to_owned();
-    let id = id.to_owned();
-    let publisher = by.map(Into::into);
-    let xml = xml.into();
-    let item = stentor_transfer::TransferNodeItem { node, id, at, publisher, xml };
-    Some(vec![(position, TransferRecord::Item(item))])
+    let node = if node_host == NodeHost::Account { node } else { "" };
+    Some(vec![ItemRecord::parse(&record.value)?.export(node.to_owned(), id.to_owned())])
+}
+
+impl ItemRecord {
+    /// The item with this id in an export, and its position. At a service, `node` is empty.
+    pub fn export(self, node: String, id: String) -> (u64, TransferRecord) {
+        let Self { position, at, xml, by, .. } = self;
+        let item = stentor_transfer::TransferNodeItem {
+            node,
+            id,
+            at,
+            publisher: by.map(Into::into),
+            xml: xml.into(),
+        };
+        (position, TransferRecord::Item(item))
+    }
 }

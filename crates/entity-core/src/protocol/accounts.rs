@@ -187,7 +187,7 @@ elements! { "urn:stentor:directed:1";
 
 as_json! { "urn:stentor:memberships:1";
     ListAccountRooms = "rooms" -> AccountRooms, AccountRooms = "addresses", ListAccountGroups = "groups" -> AddressList, AddressList = "addresses",
-    RecheckRooms = "recheck" -> (), RecordErasure = "erased" -> (), RecordWrittenRooms = "written" -> (),
+    RecheckRooms = "recheck" -> (), RecordErasure = "erased" -> (), RecordAuthorship = "written" -> (),
 }
 
 /// Tells a host that a removed account is erased everywhere. From format level 7.
@@ -197,11 +197,11 @@ pub struct RecordErasure {
     pub name: String,
 }
 
-/// Tells an account, or a name without one, of rooms that have its messages. From format level 7.
+/// Tells an account, or a name without one, of rooms and nodes that have its messages or items. From format level 7.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
-pub struct RecordWrittenRooms {
-    /// The rooms' addresses.
-    pub rooms: Vec<String>,
+pub struct RecordAuthorship {
+    /// The addresses of their entities.
+    pub addresses: Vec<String>,
 }
 
 /// Lets all rooms to which the account belongs decide about it again.

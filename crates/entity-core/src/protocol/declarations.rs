@@ -22,26 +22,26 @@ pub struct RoomDeclaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_bans: bool,
     /// The policy for a room that a user has created.
-    #[serde(default, skip_serializing_if = "UserRoomPolicy::is_keep")]
-    pub if_user_created: UserRoomPolicy,
+    #[serde(default, skip_serializing_if = "UserCreatedPolicy::is_keep")]
+    pub if_user_created: UserCreatedPolicy,
     /// The text for the people whose affiliations change. Without one, they are not notified.
     pub notice: Option<String>,
 }
 
-/// The policy of a [`RoomDeclaration`] for a room that a user has created.
+/// The policy of a declaration for a room or a node that a user has created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum UserRoomPolicy {
-    /// It changes only what it names, as in any other room.
+pub enum UserCreatedPolicy {
+    /// It changes only what it names, as in any other.
     #[default]
     Keep,
     /// It is refused.
     Refuse,
-    /// It applies as to a new room. Only the messages stay.
+    /// It applies as to a new one. Only the messages of a room stay.
     TakeOver,
 }
 
-impl UserRoomPolicy {
+impl UserCreatedPolicy {
     fn is_keep(&self) -> bool {
         *self == Self::Keep
     }

@@ -1,9 +1,9 @@
 //! Elements between nodes, their service and accounts. Times are in milliseconds since 1970 UTC.
 
-use super::{ChildElements, FlagAttribute, TextChildren, TextContent};
-use stentor_xmpp::{BareJid, Jid};
+use super::{ChildElements, FlagAttribute, InternalElement, TextChildren, TextContent};
+use stentor_xmpp::{BareJid, Jid, Stanza};
 
-const NS: &str = "urn:stentor:nodes:1";
+pub(super) const NS: &str = "urn:stentor:nodes:1";
 const RELATION: &str = "urn:stentor:relation:1";
 const LAST_ITEMS: &str = "urn:stentor:last-items:0";
 
@@ -58,8 +58,34 @@ elements! { NS;
     RelayFanout = "spread" { is_for_all: bool = "all", window: u16 }
     /// From a node to a relay, in the last item for one subscriber: the relay passes it on.
     RelayedLastItem = "last-item" { to: Jid }
+    /// In a durable notification of an item, from format level 7. It stays there while the notification waits, and is
+    /// removed before a client or another server gets it.
+    NotificationMetadata = "metadata" {
+        publisher: Option<Box<str>> = "by",
+        expires_at: Option<u64> = "until",
+        /// True if the notification counts like a message for push and for the webhooks about absence.
+        wakes: bool = FlagAttribute("wake", "1"),
+    }
     /// From an account to itself: work on its nodes is due.
     PepMaintenance = "upkeep" {}
+}
+
+impl NotificationMetadata {
+    /// True for a notification whose item has expired by the wall clock. The [expiry time](crate::Hosts::expiry_time)
+    /// lags after a downtime, just when a fleet fetches its commands. It still protects the item itself.
+    pub fn has_expired(stanza: &Stanza, unix: u64) -> bool {
+        Self::from_stanza(stanza).and_then(|metadata| metadata.expires_at).is_some_and(|at| at <= unix)
+    }
+
+    /// True for a notification of an item that this bare address has published.
+    pub fn is_published_by(stanza: &Stanza, person: &str) -> bool {
+        Self::from_stanza(stanza).is_some_and(|metadata| metadata.publisher.as_deref() == Some(person))
+    }
+
+    /// True for a notification that wakes its subscriber.
+    pub fn is_waking(stanza: &Stanza) -> bool {
+        Self::from_stanza(stanza).is_some_and(|metadata| metadata.wakes)
+    }
 }
 
 impl RelaySubscriberUpdate {

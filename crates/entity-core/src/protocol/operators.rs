@@ -10,7 +10,7 @@ use crate::admin_tasks::AdminCommand;
 use crate::admin_tasks::reports::UserReport;
 use crate::administration::ledger::{LedgerContent, LedgerRequest};
 use crate::submission::StanzaSubmission;
-use crate::{registry, webhooks};
+use crate::{Hosts, registry, webhooks};
 use stentor_engine::LogId;
 use stentor_transfer::{ImportBatch, ImportProgress};
 use stentor_xml::{ElementBuilder, ElementRef};
@@ -79,6 +79,14 @@ impl<C: LedgerContent> InternalElement for LedgerRequest<C> {
 
 /// The prefix of the ids of operators' requests.
 pub const OPERATOR_ID_PREFIX: &str = "operator-";
+
+impl Hosts {
+    /// True for a request that an operator or a backend has sent in the name of an account. No client has a bare address.
+    pub fn is_operator_request(&self, request: &Stanza) -> bool {
+        request.from().is_some_and(|from| from.is_bare() && self.get(from.domain()).is_some())
+            && request.id().is_some_and(|id| id.starts_with(OPERATOR_ID_PREFIX))
+    }
+}
 
 /// True for the response to a request that an operator has sent in the name of an account or a host.
 pub(crate) fn is_for_operator(stanza: &Stanza) -> bool {

@@ -188,11 +188,12 @@ pub fn request_from_json(json: String) -> Option<EntityCommand> {
     Stanza::parse(&request).ok().map(EntityCommand::Request)
 }
 
-/// The authors of the messages in the batch that a command delivers to a room.
+/// The authors of the messages or items in the batch that a command delivers to a room or a node.
 pub fn authors_in(request: &EntityCommand) -> BTreeSet<BareJid> {
     let EntityCommand::Request(stanza) = request else { return BTreeSet::new() };
     let author = |record: &TransferRecord| match record {
         TransferRecord::Message(message) => Some(Jid::parse(message.author.as_deref()?).ok()?.into_bare()),
+        TransferRecord::Item(item) => Some(Jid::parse(item.publisher.as_deref()?).ok()?.into_bare()),
         _ => None,
     };
     ImportBatch::from_stanza(stanza).iter().flat_map(|batch| &batch.pieces).filter_map(author).collect()

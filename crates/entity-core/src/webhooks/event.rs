@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use stentor_engine::EntityKey;
-use stentor_xmpp::{Jid, MessageType, Stanza};
+use stentor_xmpp::{Jid, MessageType, Stanza, StanzaError};
 
 /// Maximum size of the text in one event, in bytes of JSON. Many web frameworks reject a body of more than 100 kB, and
 /// an event that is always rejected would block its queue.
@@ -28,6 +28,8 @@ pub enum WebhookEventKind {
     MessageReceived,
     /// An account has stored a message of its own.
     MessageSent,
+    /// A message that was sent in an account's name was refused after it had been stored.
+    MessageRefused,
     /// A room has stored a message.
     RoomMessage,
     /// A room has a new subject.
@@ -54,6 +56,10 @@ pub enum WebhookEventKind {
     AccountEnabled,
     /// An account was removed.
     AccountRemoved,
+    /// A client has connected, and webhooks had not known it as online.
+    DeviceOnline,
+    /// A client has been without a connection for the time that its host allows.
+    DeviceOffline,
     /// A user has reported an address.
     ReportCreated,
     /// An action of a script, for the script's own queues. No webhook can name it.
@@ -66,6 +72,7 @@ impl WebhookEventKind {
         ("message.offline", Self::MessageOffline),
         ("message.received", Self::MessageReceived),
         ("message.sent", Self::MessageSent),
+        ("message.refused", Self::MessageRefused),
         ("room.message", Self::RoomMessage),
         ("room.subject", Self::RoomSubject),
         ("room.message.offline", Self::RoomMessageOffline),
@@ -79,6 +86,8 @@ impl WebhookEventKind {
         ("account.disabled", Self::AccountDisabled),
         ("account.enabled", Self::AccountEnabled),
         ("account.removed", Self::AccountRemoved),
+        ("device.online", Self::DeviceOnline),
+        ("device.offline", Self::DeviceOffline),
         ("report.created", Self::ReportCreated),
     ];
 
@@ -104,6 +113,9 @@ impl WebhookEventKind {
                 | Self::RoomMessageMissed
                 | Self::RoomMembership
                 | Self::PepPublished
+                | Self::MessageRefused
+                | Self::DeviceOnline
+                | Self::DeviceOffline
         )
     }
 }
@@ -279,4 +291,14 @@ pub fn message_data(message: &Stanza, archive_id: Option<&str>, more: Value) -> 
         data.extend(more);
     }
     data
+}
+
+/// The fields of the event about an error that an account has got for its message. `None` if the error names no message.
+pub fn refusal_data(reply: &Stanza, error: &StanzaError) -> Option<Value> {
+    Some(json!({
+        "account": reply.to()?.bare(),
+        "to": reply.from()?.as_str(),
+        "message_id": truncate_text(reply.id()?, ID_BYTES_MAX),
+        "condition": error.condition.name(),
+    }))
 }

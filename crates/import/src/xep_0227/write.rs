@@ -33,8 +33,8 @@ pub fn write_export(spool: &ImportSpool, domain: &str, out: &mut dyn Write, path
     writer.enter(&[])
 }
 
-/// Writes the data of one person: the account in a spool, and the messages of the spool's rooms, which the person has
-/// written. These are only a part of their rooms, so an import does not read them.
+/// Writes the data of one person: the account in a spool, and the messages of the spool's rooms and the items of its
+/// nodes, which the person has written. These are only a part of their rooms and nodes, so an import does not read them.
 ///
 /// # Errors
 /// The spool or `out` has failed.
@@ -56,6 +56,12 @@ pub fn write_personal_export(
             spool.for_each_piece(&owner, rank::MESSAGES..=rank::MESSAGES, |record| match record {
                 TransferRecord::Message(message) => writer.write_line(&archived(&message).1),
                 _ => Ok(()),
+            })?;
+        } else if let TransferOwner::Node { service, name } = &owner {
+            let items = tag("stentor:items", &[("service", Some(service)), ("node", Some(name))]);
+            writer.enter(&[&host[..], &[items]].concat())?;
+            spool.for_each_piece(&owner, rank::NODES..=rank::NODES, |record| {
+                writer.write_line(&piece_xml(&record).1)
             })?;
         }
         last = Some(owner);

@@ -63,7 +63,7 @@ pub(super) fn write_authors_record(
         return Ok(());
     }
     let record = format!(r#"{{"v":1,"hosts":["{}"]}}"#, plan.options.domain);
-    backup.write_record(SeedOwner('s', "+admin@stentor.invalid"), "registry", "room-authors", &record)
+    backup.write_record(SeedOwner('s', "+admin@stentor.invalid"), "registry", "authors", &record)
 }
 
 pub(super) fn write_directory(plan: &SeedPlan, backup: &mut SeedBackupWriter<impl Write>) -> io::Result<()> {

@@ -5,7 +5,8 @@
 use super::ServiceNode;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
-use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, NodeConfig, OwnerRelation};
+use stentor_entity_core::Hosts;
+use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, NodeConfig, NodeRecord, OwnerRelation};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{self, RosterRelations, WatchRosterRelations, WatchedContact};
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -44,7 +45,7 @@ impl ServiceNode {
 
     /// True if an owner's roster decides who may read.
     pub(super) fn depends_on_roster(&self) -> bool {
-        matches!(self.node.config.access_model(), AccessModel::Presence | AccessModel::Roster)
+        depends_on_roster(&self.node)
     }
 
     /// Subscribers without an affiliation.
@@ -56,14 +57,9 @@ impl ServiceNode {
         unaffiliated_subscribers.map(|(jid, _)| jid.clone()).collect()
     }
 
-    /// The account whose roster decides: the first owner with an account on this server.
+    /// The account whose roster decides.
     pub(super) fn roster_owner(&self) -> Option<BareJid> {
-        let owners =
-            self.node.affiliations().filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner);
-        let owners = owners.filter_map(|(owner, _)| BareJid::parse(owner).ok());
-        owners
-            .into_iter()
-            .find(|owner| matches!(self.hosts.entity_of(&owner.to_jid()), Some(EntityKey::User(_))))
+        roster_owner(&self.node, &self.hosts)
     }
 
     /// Asks how an owner's roster lists all subscribers without an affiliation.
@@ -144,4 +140,16 @@ impl ServiceNode {
             }
         }
     }
+}
+
+/// True if an owner's roster decides who may read this node.
+pub(super) fn depends_on_roster(node: &NodeRecord) -> bool {
+    matches!(node.config.access_model(), AccessModel::Presence | AccessModel::Roster)
+}
+
+/// The first owner of this node with an account on this server.
+pub(super) fn roster_owner(node: &NodeRecord, hosts: &Hosts) -> Option<BareJid> {
+    let owners = node.affiliations().filter(|(_, affiliation)| *affiliation == NodeAffiliation::Owner);
+    let mut owners = owners.filter_map(|(owner, _)| BareJid::parse(owner).ok());
+    owners.find(|owner| matches!(hosts.entity_of(&owner.to_jid()), Some(EntityKey::User(_))))
 }

@@ -5,7 +5,7 @@ use super::requests::NodeRequest;
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::node_model::{AccessModel, NodeAffiliation, NodeRecord, PubSubError, changes};
-use stentor_entity_core::stanza::response::{IqResponse, IqResult};
+use stentor_entity_core::stanza::response::{IqResponse, IqResult, StanzaResult};
 use stentor_xml::ElementRef as Xml;
 use stentor_xmpp::{BareJid, Jid};
 
@@ -25,6 +25,9 @@ impl ServiceNode {
 
     /// Gives people affiliations, or takes them away (8.9.2).
     pub(super) fn set_affiliations(&mut self, request: &NodeRequest<'_>, effects: &mut Effects) -> IqResult {
+        self.check_enrolment(request, |jid| {
+            self.node.affiliation(jid.bare()) == Some(NodeAffiliation::Owner)
+        })?;
         let mut rejected = Vec::new();
         let mut limit = None;
         let roster_owner = self.roster_owner();
@@ -41,7 +44,8 @@ impl ServiceNode {
             if is_rejected {
                 rejected.push((who.as_str().to_owned(), before.map_or("none", NodeAffiliation::name)));
             } else if affiliation != before {
-                self.sync_subscriptions(request.now, &who, affiliation, effects);
+                self.adapt_subscriptions(request.now, &who, affiliation, effects);
+                self.report_users(request.now, [who], effects);
             }
         }
         self.put_node(effects);
@@ -50,7 +54,7 @@ impl ServiceNode {
     }
 
     /// Adapts a person's subscriptions to their affiliation (8.7, note).
-    fn sync_subscriptions(
+    pub(super) fn adapt_subscriptions(
         &mut self,
         now: Now,
         who: &BareJid,
@@ -71,7 +75,6 @@ impl ServiceNode {
         if affiliation.is_none() && self.depends_on_roster() && self.is_subscribed(who) {
             self.request_relations(now, &BTreeSet::from([who.clone()]), effects);
         }
-        self.report_users(now, [who.clone()], effects);
     }
 
     /// An account was removed. Deletes its relations with the node, because another person may take the name later.
@@ -107,6 +110,7 @@ impl ServiceNode {
         verb: Xml<'_>,
         effects: &mut Effects,
     ) -> IqResult {
+        self.check_enrolment(request, |jid| self.subscribers.get(jid).is_some())?;
         let mut changes = Vec::new();
         for entity in verb.children() {
             let jid = entity
@@ -146,6 +150,18 @@ impl ServiceNode {
             }
         }
         self.respond_to_changes(request, "subscription", &rejected, limit, effects)
+    }
+
+    /// Refuses a request with which a user without direct chats would subscribe another person, or make one an owner.
+    /// `is_enrolled` is true for an address that is so already, or has asked for it.
+    fn check_enrolment(&self, request: &NodeRequest<'_>, is_enrolled: impl Fn(&Jid) -> bool) -> StanzaResult {
+        let is_of_client = request.stanza.from().is_some_and(|from| !from.is_bare());
+        let is_limited = is_of_client && !self.hosts.has_direct_chats(request.requester.domain());
+        let mut others = changes::enrolled_others(request.action()?, request.requester.as_str());
+        if is_limited && others.any(|jid| !is_enrolled(&jid)) {
+            return Err(PubSubError::NoDirectChats.into());
+        }
+        Ok(())
     }
 
     /// Responds with an empty result, or with an error that lists unchanged entries and their states.

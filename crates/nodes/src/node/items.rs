@@ -82,6 +82,14 @@ impl ItemIndex {
         self.headers.iter().map(|(position, item_header)| (*position, &**item_header))
     }
 
+    /// The items before a position, the oldest first.
+    pub(super) fn before(
+        &self,
+        position: u64,
+    ) -> impl DoubleEndedIterator<Item = (u64, &ItemHeader)> + Clone {
+        self.headers.range(..position).map(|(position, item_header)| (*position, &**item_header))
+    }
+
     /// The oldest item.
     pub(super) fn oldest(&self) -> Option<&ItemHeader> {
         self.headers.first_key_value().map(|(_, item_header)| &**item_header)

@@ -121,12 +121,13 @@ impl ServiceNode {
         subscribers: BTreeSet<Jid>,
         effects: &mut Effects,
     ) {
-        // The item, or the node, may have been deleted meanwhile.
-        if self.items.get(id).is_none() {
+        // The item, or the node, may have been deleted meanwhile. After a downtime, an expired item is deleted late.
+        if self.items.get(id).is_none() || self.node.config.has_expired(item, now.unix) {
             return;
         }
         let event = event::published(&self.name, id, item, &self.node.config, self.first_owner());
-        let mut stanza = self.notification(now, &event);
+        let metadata = self.metadata(item.at, item.by.as_deref(), false);
+        let mut stanza = self.notification(now, &event, metadata);
         xep_0203_delay::stamp(&mut stanza, self.service.as_str(), item.at);
         // A relay confirms the notifications that it keeps in its backlog, so only it knows whether any still wait.
         let may_have_backlog = self.node.config.is_durable();

@@ -2,6 +2,7 @@
 
 use super::expiry::DUE_RECORD;
 use super::items::{ItemHeader, ItemIndex};
+use super::requests::NodeRequest;
 use super::{SUBSCRIBERS, ServiceNode};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
@@ -17,7 +18,6 @@ use stentor_entity_core::protocol::nodes::{RelaySubscriberUpdates, WatchRosterRe
 use stentor_entity_core::stanza::xep_0004_forms::SubmittedForm;
 use stentor_entity_core::state::stored::{self, ROWS_MAX};
 use stentor_entity_core::transfer::{IMPORT_RECORD, ImportState, Importer};
-use stentor_xmpp::BareJid;
 
 /// Notifications of one node that are not confirmed.
 pub(super) const OUTBOX_MAX: usize = 10_000;
@@ -25,7 +25,7 @@ pub(super) const OUTBOX_MAX: usize = 10_000;
 const SENDERS_LOADED_MAX: u32 = 20_000;
 
 /// The configuration of a node of a service, unless its creator chooses another. 4.5: open to everybody.
-const DEFAULTS: &[(&str, &str)] = &[
+pub(super) const DEFAULTS: &[(&str, &str)] = &[
     ("access_model", "open"),
     ("max_items", "1000"),
     ("publish_node_full", "retract-oldest"),
@@ -116,11 +116,11 @@ impl ServiceNode {
     /// Creates the node. The sender of the request becomes its owner (8.1).
     pub(super) fn create(
         &mut self,
-        now: Now,
-        who: &BareJid,
+        request: &NodeRequest<'_>,
         form: Option<&SubmittedForm>,
         effects: &mut Effects,
     ) -> Result<(), PubSubError> {
+        let NodeRequest { now, requester: who, .. } = *request;
         if self.creation.is_some() {
             return Err(PubSubError::Exists);
         }
@@ -129,15 +129,22 @@ impl ServiceNode {
         self.discard_import(now, effects);
         self.node = NodeRecord::new(config);
         self.node.set_affiliation(who.as_str(), Some(NodeAffiliation::Owner))?;
-        self.finish_creation(now, who.as_str(), effects);
+        let is_by_operator = self.hosts.is_operator_request(request.stanza);
+        self.finish_creation(now, who.as_str(), is_by_operator, effects);
         self.report_users(now, [who.clone()], effects);
         Ok(())
     }
 
     /// Makes the node exist as it is in memory, and has it listed. `by` is its creator.
-    pub(super) fn finish_creation(&mut self, now: Now, by: &str, effects: &mut Effects) {
+    pub(super) fn finish_creation(
+        &mut self,
+        now: Now,
+        by: &str,
+        is_by_operator: bool,
+        effects: &mut Effects,
+    ) {
         self.delivery.begin_at(now.unix);
-        let record = NodeCreationRecord::new(now.unix, by);
+        let record = NodeCreationRecord::new(now.unix, by, is_by_operator);
         self.has_shards = true;
         effects.put(NODE, CREATION_RECORD, serde_json::json!(record).to_string());
         self.creation = Some(record);
@@ -158,10 +165,7 @@ impl ServiceNode {
             self.notify_all(now, &event::deleted(&self.name, redirect), effects);
         }
         self.purge_items(effects);
-        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
-        let mut users: Vec<BareJid> = named.chain(self.subscribers.users()).collect();
-        users.sort();
-        users.dedup();
+        let users = self.related_users();
         self.subscribers.clear(effects);
         self.recheck.question = None;
         effects.delete(NODE, CREATION_RECORD);

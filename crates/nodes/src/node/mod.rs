@@ -11,6 +11,7 @@
 
 mod access;
 mod affiliations;
+mod declaration;
 mod dedup;
 mod expiry;
 mod grants;
@@ -18,6 +19,7 @@ mod items;
 mod last_item;
 mod load;
 mod notify;
+mod operator;
 mod owner;
 mod presence;
 mod publish;
@@ -44,23 +46,20 @@ use read::NodeQuery;
 use recheck::SubscriberRecheck;
 use relation::PendingRelationRequests;
 use responses::NodeResponse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{
     Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
-    ForwardedStanza, InjectedBugs, Now, QueryResult, RequestId, RetireReason, StoreQuery, StoreWrite,
+    ForwardedStanza, InjectedBugs, Now, QueryResult, RetireReason, StoreQuery,
 };
-use stentor_entity_core::admin_tasks::erasure::ErasureResult;
-use stentor_entity_core::admin_tasks::{AdminCommand, response_payload};
+use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::{RETRY_TIMER, ReliableDelivery};
 use stentor_entity_core::directory::ParkedResponses;
 use stentor_entity_core::node_model::records::NodeCreationRecord;
 use stentor_entity_core::node_model::{NodeAffiliation, NodeRecord, address, shards};
+use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{self, NodeUserRemoval, WakeNode};
-use stentor_entity_core::protocol::operators::DirectRequest;
-use stentor_entity_core::protocol::{InternalElement, IqPayload};
 use stentor_entity_core::state::PendingQueries;
-use stentor_entity_core::transfer::handle_request;
-use stentor_entity_core::{Hosts, erasure};
 use stentor_transfer::ImportBatch;
 use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaKind};
 use subscribers::SubscriptionTable;
@@ -214,8 +213,12 @@ impl Entity for ServiceNode {
 
     fn hand_over(mut self, effects: &mut Effects) -> Vec<EntityEvent> {
         for response in self.parked_responses.take_all() {
-            if let NodeResponse::Iq(response) = response {
-                self.hosts.send(response, effects);
+            match response {
+                NodeResponse::Iq(response) => self.hosts.send(response, effects),
+                NodeResponse::Operator(request_id, response) => {
+                    effects.reply(request_id, CommandReply::Response(response))
+                }
+                NodeResponse::LastItem { .. } => {}
             }
         }
         let reading = self.queries.into_all().flat_map(NodeQuery::into_requests).map(EntityEvent::Relay);
@@ -328,59 +331,15 @@ impl ServiceNode {
         }
     }
 
-    /// Handles a request of the operator or of a backend.
-    fn handle_direct_request(
-        &mut self,
-        now: Now,
-        request_id: RequestId,
-        request: Stanza,
-        effects: &mut Effects,
-    ) {
-        let reply = match DirectRequest::decode(request.payload().as_ref()) {
-            Some(DirectRequest::EraseEntity(_)) => self.erase(now, &request, effects),
-            Some(DirectRequest::StanzaSubmission(_)) if self.is_rechecking() => {
-                let command = EntityEvent::Command(request_id, EntityCommand::Request(request));
-                return self.park_for_recheck(command, effects);
-            }
-            Some(DirectRequest::StanzaSubmission(submission)) => {
-                self.handle_submission(now, &request, submission, effects)
-            }
-            Some(DirectRequest::ImportBatch(batch)) => handle_request(self, now, &request, &batch, effects),
-            None => match AdminCommand::from_stanza(&request) {
-                Some(AdminCommand::Erase(erasure)) => {
-                    self.retract_all_by(now, &erasure.person, effects);
-                    let payload = response_payload(&ErasureResult::default());
-                    CommandReply::Response(request.result_reply(Some(&payload)))
-                }
-                _ => CommandReply::NotFound,
-            },
-            _ => CommandReply::NotFound,
-        };
-        effects.reply(request_id, reply);
-    }
-
-    /// Handles a request of [`erasure`]. The node ends when its notifications have arrived.
-    fn erase(&mut self, now: Now, request: &Stanza, effects: &mut Effects) -> CommandReply {
-        if let Some(reply) = erasure::handle_request(&self.hosts, self.service.domain(), request, effects) {
-            return reply;
-        }
-        if !self.delivery.is_idle() {
-            return CommandReply::Exists;
-        }
-        effects.write(StoreWrite::Erase);
-        self.receipts = None;
-        self.delivery = self.delivery.reset();
-        if self.creation.is_none() {
-            self.delivery.preserve_tail(effects);
-            return CommandReply::Done;
-        }
-        self.delete(now, None, effects);
-        CommandReply::Exists
-    }
-
     /// True if a person is subscribed to this node.
     fn is_subscribed(&self, who: &BareJid) -> bool {
         self.subscribers.for_user(who).any(|(_, subscription)| subscription.is_approved)
+    }
+
+    /// Everybody with an affiliation or a subscription, in the order of their addresses.
+    fn related_users(&self) -> Vec<BareJid> {
+        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
+        Vec::from_iter(named.chain(self.subscribers.users()).collect::<BTreeSet<_>>())
     }
 
     /// The bare JIDs of the owners.

@@ -5,13 +5,13 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, ForwardConfirmation, Now};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::node_model::{AccessModel, PubSubError, address, event, shards};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{
-    self, NodeListingUpdate, NodeUserRights, NodeUserUpdates, RelayFanout, RelaySubscriberUpdates,
-    ServiceShardTag,
+    self, NodeListingUpdate, NodeUserRights, NodeUserUpdates, NotificationMetadata, RelayFanout,
+    RelaySubscriberUpdates, ServiceShardTag,
 };
 use stentor_entity_core::protocol::rooms::MessageAuthor;
 use stentor_xml::{Element, ElementBuilder};
@@ -56,16 +56,49 @@ impl ServiceNode {
 
     /// Notifies all subscribers who want notifications.
     pub(super) fn notify(&mut self, now: Now, event: &Element, effects: &mut Effects) {
-        self.broadcast(now, event, false, effects);
+        self.broadcast(now, event, None, false, effects);
+    }
+
+    /// Notifies all subscribers who want notifications of a publication.
+    pub(super) fn notify_published(
+        &mut self,
+        now: Now,
+        event: &Element,
+        publisher: Option<&str>,
+        effects: &mut Effects,
+    ) {
+        let metadata = self.metadata(now.unix, publisher, self.node.config.wakes_subscribers());
+        self.broadcast(now, event, metadata, false, effects);
+    }
+
+    /// The metadata for a notification of an item that was published at the time `at`. `None` if it will not wait, or if
+    /// a member of release 0.4.0 could pass the element on to a client.
+    pub(super) fn metadata(
+        &self,
+        at: u64,
+        publisher: Option<&str>,
+        wakes: bool,
+    ) -> Option<NotificationMetadata> {
+        let config = &self.node.config;
+        (config.is_durable() && self.hosts.level >= FormatLevel::NEWEST).then(|| NotificationMetadata {
+            publisher: publisher.map(Into::into),
+            expires_at: config.expiry().map(|lifetime| at.saturating_add(lifetime)),
+            wakes,
+        })
     }
 
     /// Notifies all subscribers.
     pub(super) fn notify_all(&mut self, now: Now, event: &Element, effects: &mut Effects) {
-        self.broadcast(now, event, true, effects);
+        self.broadcast(now, event, None, true, effects);
     }
 
     /// A notification without a recipient.
-    pub(super) fn notification(&mut self, now: Now, event: &Element) -> Stanza {
+    pub(super) fn notification(
+        &mut self,
+        now: Now,
+        event: &Element,
+        metadata: Option<NotificationMetadata>,
+    ) -> Stanza {
         let is_durable = self.node.config.is_durable();
         // 12.7: a headline is not stored for people who are offline.
         let kind = if is_durable { MessageType::Normal } else { MessageType::Headline };
@@ -76,6 +109,9 @@ impl ServiceNode {
             // The node keeps the items, so archives need not.
             stanza.push(&ElementBuilder::new("no-permanent-store", ns::HINTS).build());
         }
+        if let Some(metadata) = metadata {
+            stanza.push(&metadata.to_element());
+        }
         stanza
     }
 
@@ -84,13 +120,20 @@ impl ServiceNode {
         event::notification_id(&self.name, now.unix, self.event_count)
     }
 
-    fn broadcast(&mut self, now: Now, event: &Element, is_for_all: bool, effects: &mut Effects) {
+    fn broadcast(
+        &mut self,
+        now: Now,
+        event: &Element,
+        metadata: Option<NotificationMetadata>,
+        is_for_all: bool,
+        effects: &mut Effects,
+    ) {
         if self.subscribers.len() == 0 {
             return;
         }
         let is_durable = self.node.config.is_durable();
         let outbox = outbox_limits();
-        let stanza = self.notification(now, event);
+        let stanza = self.notification(now, event, metadata);
         // The publisher also gets a response.
         effects.reserve(self.subscribers.direct().len() + 1);
         let mut kept = Vec::new();
@@ -158,6 +201,20 @@ impl ServiceNode {
         let mut stanza = message.with_from(self.address()).with_to(to.clone());
         stanza.set_id(Some(&self.next_id(now)));
         self.delivery.post(now, target, stanza, effects);
+    }
+
+    /// Removes the notifications of a publisher's items that wait for other servers, and those that have arrived. The
+    /// others are about to reach their accounts, where an erasure finds them.
+    pub(super) fn withdraw_remote_notifications(&mut self, now: Now, publisher: &str, effects: &mut Effects) {
+        let withdrawn = self.delivery.outbox_entries().filter(|entry| {
+            matches!(entry.target, EntityKey::Domain(_))
+                && NotificationMetadata::is_published_by(entry.stanza, publisher)
+        });
+        for id in withdrawn.map(|entry| entry.id).collect::<Vec<_>>() {
+            self.delivery.remove_rejected(id);
+            effects.remove(id);
+        }
+        self.settle(now, effects);
     }
 
     /// Removes refused messages from the log.

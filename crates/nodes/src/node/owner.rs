@@ -3,7 +3,7 @@
 use super::ServiceNode;
 use super::requests::NodeRequest;
 use std::collections::BTreeSet;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::node_model::{NodeConfig, NodeHost, PubSubError, event, roster_groups};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0004_forms::SubmittedForm;
@@ -57,23 +57,29 @@ impl ServiceNode {
             return Ok(IqResponse::Empty);
         }
         let config = self.node.config.submit(NodeHost::Service, &form).map_err(PubSubError::from)?;
+        self.apply_config(request.now, config, effects);
+        Ok(IqResponse::Empty)
+    }
+
+    /// Gives the node this configuration, and adapts its items and subscriptions to it.
+    pub(super) fn apply_config(&mut self, now: Now, config: NodeConfig, effects: &mut Effects) {
         let before = std::mem::replace(&mut self.node.config, config);
         if before == self.node.config {
-            return Ok(IqResponse::Empty);
+            return;
         }
         self.put_node(effects);
         let config = &self.node.config;
         let listed = |config: &NodeConfig| (config.access_model(), config.title().to_owned());
         let is_followed = config.sends_last_on_presence();
         if listed(&before) != listed(config) {
-            self.report_listing(request.now, effects);
+            self.report_listing(now, effects);
         }
         if before.sends_last_on_presence() != is_followed {
             let users: BTreeSet<BareJid> = self.subscribers.users().collect();
-            self.notify_presence_interest(request.now, users.into_iter().collect(), effects);
+            self.notify_presence_interest(now, users.into_iter().collect(), effects);
         }
-        self.check_subscribers(request.now, &before, effects);
-        self.shrink(request.now, effects);
+        self.check_subscribers(now, &before, effects);
+        self.shrink(now, effects);
         if self.node.config.notifies_config() {
             let event = match self.node.config.sends_payloads() {
                 true => {
@@ -81,8 +87,7 @@ impl ServiceNode {
                 }
                 false => event::node_event(&self.name, "configuration"),
             };
-            self.notify(request.now, &event, effects);
+            self.notify(now, &event, effects);
         }
-        Ok(IqResponse::Empty)
     }
 }

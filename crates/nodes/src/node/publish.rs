@@ -50,7 +50,7 @@ impl ServiceNode {
             }
             self.emit_webhook_event(now, None, Some(requester.as_str()), effects);
             if self.node.config.notifies() {
-                self.notify(now, &event::itemless(&self.name), effects);
+                self.notify_published(now, &event::itemless(&self.name), Some(requester.as_str()), effects);
             }
             return Ok(self.publish_response(None));
         };
@@ -140,7 +140,7 @@ impl ServiceNode {
         self.emit_webhook_event(now, Some((id, &item.xml)), item.by.as_deref(), effects);
         if self.node.config.notifies() {
             let event = event::published(&self.name, id, &item, &self.node.config, self.first_owner());
-            self.notify(now, &event, effects);
+            self.notify_published(now, &event, item.by.as_deref(), effects);
             self.cancel_last_items();
         }
         if !dropped.is_empty() && self.node.config.retracts_oldest() {

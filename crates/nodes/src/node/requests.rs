@@ -83,7 +83,7 @@ impl ServiceNode {
                 return Err(StanzaCondition::BadRequest.into());
             }
             let form = configure.and_then(SubmittedForm::find_in);
-            self.create(request.now, request.requester, form.as_ref(), effects)?;
+            self.create(request, form.as_ref(), effects)?;
             let created = ElementBuilder::new("pubsub", ns::PUBSUB).open("create", ns::PUBSUB);
             return Ok(match names_node(verb) {
                 true => IqResponse::Empty,

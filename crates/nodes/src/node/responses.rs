@@ -3,7 +3,7 @@
 
 use super::ServiceNode;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, Now};
+use stentor_engine::{CommandReply, Effects, Now, RequestId};
 use stentor_entity_core::node_model::action_element;
 use stentor_entity_core::node_model::item::ItemRecord;
 use stentor_xmpp::{Jid, Stanza};
@@ -12,6 +12,8 @@ use stentor_xmpp::{Jid, Stanza};
 #[derive(Debug)]
 pub(super) enum NodeResponse {
     Iq(Stanza),
+    /// The response to an operator's direct request.
+    Operator(RequestId, Stanza),
     /// The last item, which must not overtake the response to a subscription.
     LastItem {
         id: Box<str>,
@@ -23,7 +25,7 @@ pub(super) enum NodeResponse {
 impl NodeResponse {
     fn size(&self) -> usize {
         match self {
-            Self::Iq(stanza) => stanza.size(),
+            Self::Iq(stanza) | Self::Operator(_, stanza) => stanza.size(),
             Self::LastItem { item, to, .. } => {
                 item.xml.len() + to.iter().map(|jid| jid.as_str().len()).sum::<usize>()
             }
@@ -66,6 +68,9 @@ impl ServiceNode {
     fn send_now(&mut self, now: Now, response: NodeResponse, effects: &mut Effects) {
         match response {
             NodeResponse::Iq(stanza) => self.hosts.send(stanza, effects),
+            NodeResponse::Operator(request_id, stanza) => {
+                effects.reply(request_id, CommandReply::Response(stanza))
+            }
             NodeResponse::LastItem { id, item, to } => self.deliver_last(now, &id, &item, to, effects),
         }
     }

@@ -41,8 +41,11 @@ impl ServiceNode {
                 subscription.submit(options)?;
                 self.subscribers.put(&self.hosts, &jid, subscription.clone(), effects);
             }
-            // A device that reconnects subscribes again to get the current value.
             let response = self.subscribe_response(&jid, &subscription, options.is_some());
+            // A device that reconnects subscribes again to get the current value. A backend only retries.
+            if self.hosts.is_operator_request(request.stanza) {
+                return Ok(response);
+            }
             return Ok(self.respond_with_last(request.stanza, &jid, response, effects));
         }
         let is_named = self.node.affiliation(request.requester.as_str()).is_some();
@@ -69,7 +72,12 @@ impl ServiceNode {
     }
 
     /// Stores a subscription that may be new.
-    fn put_subscription(&mut self, jid: &Jid, subscription: NodeSubscription, effects: &mut Effects) {
+    pub(super) fn put_subscription(
+        &mut self,
+        jid: &Jid,
+        subscription: NodeSubscription,
+        effects: &mut Effects,
+    ) {
         let account = self.hosts.entity_of(jid);
         if account.and_then(|account| self.delivery.last_unconfirmed(&account)).is_some() {
             self.subscribers.put_direct(&self.hosts, jid, subscription, effects);

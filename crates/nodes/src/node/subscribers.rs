@@ -280,17 +280,33 @@ impl SubscriptionTable {
 
     /// Checks that this address has a subscription, or that there is room for one.
     pub(super) fn check_capacity(&self, hosts: &Hosts, jid: &Jid) -> Result<(), PubSubError> {
-        if self.get(jid).is_some() {
-            Ok(())
-        } else if self.len() >= SUBSCRIBERS_MAX {
-            Err(PubSubError::TooManySubscriptions("This node", SUBSCRIBERS_MAX))
-        } else if self.direct.len() >= DIRECT_MAX && self.relay_for(hosts, jid).is_none() {
-            Err(PubSubError::TooManySubscriptions("This node", DIRECT_MAX))
-        } else if self.for_user(&jid.to_bare()).count() >= PER_USER_MAX {
-            Err(PubSubError::TooManySubscriptions("At one node, an account", PER_USER_MAX))
-        } else {
-            Ok(())
+        self.check_capacity_for_all(hosts, [jid])
+    }
+
+    /// Checks that there is room for all of these addresses that have no subscription. They must be distinct.
+    pub(super) fn check_capacity_for_all<'a>(
+        &self,
+        hosts: &Hosts,
+        addresses: impl IntoIterator<Item = &'a Jid>,
+    ) -> Result<(), PubSubError> {
+        let mut all = self.len();
+        let mut direct = self.direct.len();
+        let mut by_user = BTreeMap::new();
+        for jid in addresses.into_iter().filter(|jid| self.get(jid).is_none()) {
+            let own = by_user.entry(jid.bare()).or_insert_with(|| self.for_user(&jid.to_bare()).count());
+            let is_direct = self.relay_for(hosts, jid).is_none();
+            if all >= SUBSCRIBERS_MAX {
+                return Err(PubSubError::TooManySubscriptions("This node", SUBSCRIBERS_MAX));
+            } else if is_direct && direct >= DIRECT_MAX {
+                return Err(PubSubError::TooManySubscriptions("This node", DIRECT_MAX));
+            } else if *own >= PER_USER_MAX {
+                return Err(PubSubError::TooManySubscriptions("At one node, an account", PER_USER_MAX));
+            }
+            all += 1;
+            direct += usize::from(is_direct);
+            *own += 1;
         }
+        Ok(())
     }
 
     /// Stores whether a subscriber has missed a notification without knowing it. A relay stores that for its own.

@@ -3,7 +3,6 @@
 use super::items::ItemHeader;
 use super::subscribers::NodeSubscription;
 use super::{SUBSCRIBERS, ServiceNode, default_config};
-use std::collections::BTreeSet;
 use stentor_engine::{Collection, Effects, Now, StoreWrite};
 use stentor_entity_core::node_model::item::{self, ITEMS};
 use stentor_entity_core::node_model::records::NODE;
@@ -14,7 +13,7 @@ use stentor_entity_core::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
 };
 use stentor_transfer::{ReimportDelta, TransferRecord, TransferRecordKind};
-use stentor_xmpp::{BareJid, Jid};
+use stentor_xmpp::Jid;
 
 /// The data that a node exports.
 pub const EXPORTED: &[ExportStage] = &[
@@ -94,7 +93,7 @@ impl Importer for ServiceNode {
 
     fn finish(&mut self, now: Now, _: Option<&TransferRecord>, _: &mut Vec<String>, effects: &mut Effects) {
         let founder = self.owners().next().unwrap_or(self.service.as_str()).to_owned();
-        self.finish_creation(now, &founder, effects);
+        self.finish_creation(now, &founder, false, effects);
         self.report_users(now, self.related_users(), effects);
         if self.depends_on_roster() {
             self.request_all_relations(now, effects);
@@ -121,12 +120,6 @@ impl Importer for ServiceNode {
 }
 
 impl ServiceNode {
-    /// Everybody with an affiliation or a subscription.
-    fn related_users(&self) -> Vec<BareJid> {
-        let named = self.node.affiliations().filter_map(|(who, _)| BareJid::parse(who).ok());
-        Vec::from_iter(named.chain(self.subscribers.users()).collect::<BTreeSet<_>>())
-    }
-
     /// Records a use if the writes from this position on change the node.
     pub(super) fn detect_use(&mut self, from: usize, effects: &mut Effects) {
         let is_change = |write: &StoreWrite| match write {

@@ -9,6 +9,7 @@ use crate::node::default_config;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now, StoredRecord};
+use stentor_entity_core::NodeCreators;
 use stentor_entity_core::directory::QUEUED_MAX;
 use stentor_entity_core::node_model::records::NODE_COUNTS;
 use stentor_entity_core::node_model::{NodeHost, PubSubError, action_element, address};
@@ -127,6 +128,11 @@ impl NodeService {
             || stentor_xmpp::is_guest(&creator)
         {
             return Err(PubSubError::Forbidden.into());
+        }
+        if self.hosts.node_creators(self.service.domain()) == NodeCreators::Operator
+            && !self.hosts.is_operator_request(stanza)
+        {
+            return Err(PubSubError::CreationReserved.into());
         }
         let name = action_element(payload).filter(|verb| names_node(*verb));
         let name: Box<str> = match name.and_then(|verb| verb.attribute("node")) {

@@ -11,6 +11,8 @@ use super::{RemoteDomain, component, outcome};
 use stentor_engine::{
     Effects, ForwardOutcome, Now, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent,
 };
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::protocol::remote::PING_ID_PREFIX;
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
@@ -313,6 +315,10 @@ impl RemoteDomain {
                 arrived.extend(item.name);
                 continue;
             }
+            if NotificationMetadata::has_expired(&item.stanza, now.unix) {
+                arrived.extend(item.name);
+                continue;
+            }
             if open.stanza_bytes_max.is_some_and(|max| item.stanza.size() > max as usize) {
                 too_large.push(item);
                 continue;
@@ -398,6 +404,7 @@ impl PeerConnection {
 /// The stanza as it is sent. A message that has waited is stamped with its time (XEP-0203).
 fn with_delay_stamp(now: Now, from: &str, queued_stanza: &QueuedStanza) -> Stanza {
     let mut stanza = stentor_entity_core::protocol::occupant_session::without_signals(&queued_stanza.stanza);
+    NotificationMetadata::remove_from(&mut stanza);
     if stanza.kind() == StanzaKind::Message
         && queued_stanza.at.saturating_add(DELAY_STAMP_THRESHOLD) <= now.unix
     {

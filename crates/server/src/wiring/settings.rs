@@ -138,6 +138,8 @@ fn profile(host: &HostConfig) -> HostProfile {
         locks_new_rooms: host.lock_new_rooms,
         replays_read: host.replay_read_messages,
         has_nodes: host.pubsub,
+        node_creators: host.node_creators,
+        device_offline_seconds: host.device_offline_seconds,
         further_node_domains: host.pubsub_domain.iter().skip(1).map(|name| name.as_str().into()).collect(),
         uploads: UploadLimits { file_bytes_max, account_bytes_max, keep_days, keep_after_deletion },
     }

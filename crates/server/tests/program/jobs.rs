@@ -15,7 +15,7 @@ fn overview_shows_each_job_and_its_failure() {
     let server = web::start();
     let receiver = MockService::start();
     let jobs = || server.run_json(&["overview"])["members"][0]["jobs"].as_array().unwrap().clone();
-    for name in ["certificates", "domains", "keystore", "retention", "room authors", "trash", "uploads"] {
+    for name in ["certificates", "domains", "keystore", "retention", "authors", "trash", "uploads"] {
         let works =
             |job: &Value| job["name"] == name && job["is_in_charge"] == true && job["error"].is_null();
         wait_for(name, || jobs().iter().any(works));

@@ -11,6 +11,7 @@ use super::publish::PendingPush;
 use super::xep_0357_push::PushRegistration;
 use stentor_engine::QueryResult;
 use stentor_entity_core::node_model::item;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::protocol::push::PushApp;
 use stentor_entity_core::stanza::notification_filter::{NotificationKind, retracted_id};
 use stentor_entity_core::stanza::xep_0452_mentions::mentioning_id;
@@ -68,10 +69,12 @@ impl PushView<'_> {
             }
             return;
         };
-        // Messages in rooms and requests are only for the client in the address. Of other messages, all clients get
-        // copies.
+        // Messages in rooms, a node's notifications and requests are only for the client in the address. Of other
+        // messages, all clients get copies.
         let is_for_one = match stanza.kind() {
-            StanzaKind::Message => stanza.message_type() == MessageType::Groupchat,
+            StanzaKind::Message => {
+                stanza.message_type() == MessageType::Groupchat || NotificationMetadata::is_waking(stanza)
+            }
             StanzaKind::Iq => true,
             StanzaKind::Presence => false,
         };

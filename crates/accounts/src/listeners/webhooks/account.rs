@@ -8,7 +8,9 @@ use stentor_entity_core::Hosts;
 use stentor_entity_core::admin_tasks::reports::UserReport;
 use stentor_entity_core::delivery::entry::EntryDirection;
 use stentor_entity_core::state::ListenerRecoverFn;
-use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_entity_core::webhooks::{
+    EventAudience, EventDraft, EventText, WebhookEventKind, message_data, refusal_data,
+};
 use stentor_xmpp::{Jid, MessageType, Stanza, is_guest, ns};
 
 /// The source of an account's events.
@@ -39,6 +41,9 @@ impl AccountListener for AccountWebhooks {
             AccountFact::Removed => account.emit_account_event(WebhookEventKind::AccountRemoved),
             AccountFact::Sent { message, id: Some(id), is_archived } => {
                 account.emit_message_event(WebhookEventKind::MessageSent, message, is_archived.then_some(id));
+            }
+            AccountFact::Stored(_, entry) if entry.stanza.is_error() => {
+                account.emit_refused_event(&entry.stanza)
             }
             // A room sends a private message once for each client.
             AccountFact::Stored(id, entry) if entry.duplicate_of.is_none() => {
@@ -161,6 +166,19 @@ impl AccountWebhooksView<'_> {
             audience,
             ..EventDraft::new(kind, data).with_text(EventText::Message(message))
         });
+    }
+
+    /// Emits the event for an error that the account has stored. The error for a client's message has that client's
+    /// address, and no event.
+    fn emit_refused_event(&mut self, reply: &Stanza) {
+        if self.has_webhook(WebhookEventKind::MessageRefused)
+            && reply.to().is_some_and(Jid::is_bare)
+            && let Some(error) = reply.error()
+            && let Some(data) = refusal_data(reply, &error)
+        {
+            let text = error.text.as_deref().map(|text| EventText::Field("reason", text));
+            self.emit_event(EventDraft { text, ..EventDraft::new(WebhookEventKind::MessageRefused, data) });
+        }
     }
 
     /// True for the text with which a room of this server reports a change of membership.

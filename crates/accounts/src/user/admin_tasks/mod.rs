@@ -5,13 +5,14 @@ mod purge;
 
 pub(super) use announcements::welcome;
 
-use super::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive};
+use super::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive};
 use super::{AccountFact, User, account};
 use serde::Serialize;
-use stentor_engine::{Effects, LogId};
+use stentor_engine::{Effects, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::erasure::ErasureResult;
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::state::stored::ROWS_MAX;
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError};
 
 /// Handles an admin command. Commands run one at a time, since most read records before they change them.
@@ -40,7 +41,13 @@ fn execute(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> H
             let person = parse_address(&erasure.person)?;
             user.erase_contact(request.now, &person, effects);
             user.delivery.forget_sender(&person, LogId::END, effects);
-            json_response(&ErasureResult::default())
+            let next: IqContinuation = Box::new(move |user, request, query_result, effects| {
+                if let [QueryResult::Log(waiting)] = &query_result[..] {
+                    user.withdraw_published_by(request.now, person.as_str(), waiting, effects);
+                }
+                json_response(&ErasureResult::default())
+            });
+            Ok(HandlerResponse::Query(vec![StoreQuery::LogOpen { limit: ROWS_MAX }], next))
         }
         (AdminCommand::Invitations { .. }, false) => json_response(&user.list_preauth_tokens(request.now)),
         (AdminCommand::Revoke(ids), false) => {

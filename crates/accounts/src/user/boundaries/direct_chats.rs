@@ -3,7 +3,14 @@
 //! The sender decides, because only it can tell a client's stanza from one that a backend sends in the account's name.
 
 use crate::user::{User, is_marker};
+use std::collections::VecDeque;
+use stentor_engine::EntityKey;
+use stentor_entity_core::delivery::DedupKey;
+use stentor_entity_core::node_model::changes::enrolled_others;
+use stentor_entity_core::node_model::{PubSubError, action_element};
 use stentor_entity_core::stanza::notification_filter::is_mediated_invitation;
+use stentor_entity_core::state::lazy_box::ConstEmpty;
+use stentor_xml::Element;
 use stentor_xmpp::{
     IqType, Jid, MessageType, PresenceType, Stanza, StanzaCondition, StanzaError, StanzaKind, ns,
 };
@@ -14,15 +21,52 @@ fn is_off_the_record(stanza: &Stanza) -> bool {
         && ["no-store", "no-permanent-store"].iter().any(|hint| stanza.has_child(hint, ns::HINTS))
 }
 
+/// The requests of others that an account remembers. All occupants of a room may ask a newcomer at once.
+const OPEN_REQUESTS_MAX: usize = 1_024;
+
+/// The requests that the account's clients have got and not answered, the oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct OpenRequests(VecDeque<DedupKey>);
+
+impl ConstEmpty for OpenRequests {
+    const EMPTY: &'static Self = &Self(VecDeque::new());
+}
+
+fn request_key(requester: &Jid, iq: &Stanza) -> DedupKey {
+    DedupKey::from_parts([requester.as_str(), iq.id().unwrap_or_default()])
+}
+
+/// True for a request that only names what it asks for, such as a ping, service discovery, or data by its hash.
+fn is_empty_query(payload: &Element) -> bool {
+    payload.root().content().next().is_none()
+        && payload.root().attributes().all(|attribute| matches!(attribute.name, "node" | "cid"))
+}
+
 impl User {
+    /// Notes a request that a client gets, so that its response may pass.
+    pub(in crate::user) fn expect_response(&mut self, request: &Stanza) {
+        let Some(from) = request.from() else { return };
+        if self.hosts.has_direct_chats(self.jid.domain()) || from.is_bare() {
+            return;
+        }
+        let open = &mut self.open_requests.0;
+        if open.len() >= OPEN_REQUESTS_MAX {
+            open.pop_front();
+        }
+        open.push_back(request_key(from, request));
+    }
+
     /// The error for a client's stanza that others would get outside of a room's archive, if the host has no direct chats.
-    pub(in crate::user) fn check_direct_chat(&self, stanza: &Stanza) -> Option<StanzaError> {
-        if self.hosts.get(self.jid.domain()).is_none_or(|host| host.has_direct_chats) {
+    pub(in crate::user) fn check_direct_chat(&mut self, stanza: &Stanza) -> Option<StanzaError> {
+        if self.hosts.has_direct_chats(self.jid.domain()) {
             return None;
+        }
+        if self.enrols_others(stanza) {
+            return Some(PubSubError::NoDirectChats.into());
         }
         let to = stanza.to()?;
         let is_to_other = to.local().is_some() && to.bare() != self.jid.as_str();
-        if !is_to_other {
+        if !is_to_other || self.take_open_request(to, stanza) {
             return None;
         }
         let text = if self.is_direct(to, stanza) {
@@ -56,7 +100,41 @@ impl User {
                 }
                 _ => false,
             },
-            StanzaKind::Iq => stanza.iq_type() == IqType::Set && !to.is_bare(),
+            // The server responds for a bare address.
+            StanzaKind::Iq if to.is_bare() => false,
+            StanzaKind::Iq => match stanza.iq_type() {
+                IqType::Set => true,
+                IqType::Get => stanza.payload().is_some_and(|payload| {
+                    // A room passes such a request on to the bare address.
+                    let is_for_account =
+                        is_in_local_room && matches!(payload.namespace(), ns::VCARD | ns::PUBSUB);
+                    !is_for_account && !is_empty_query(&payload)
+                }),
+                // A room knows its open requests itself. An empty result has no words.
+                IqType::Result | IqType::Error => !is_in_local_room && stanza.children().next().is_some(),
+            },
         }
+    }
+
+    /// Forgets the request that a stanza responds to. Returns false if there is none.
+    fn take_open_request(&mut self, to: &Jid, stanza: &Stanza) -> bool {
+        if stanza.kind() != StanzaKind::Iq || !matches!(stanza.iq_type(), IqType::Result | IqType::Error) {
+            return false;
+        }
+        let key = request_key(to, stanza);
+        let position = self.open_requests.0.iter().position(|open| *open == key);
+        position.and_then(|position| self.open_requests.0.remove(position)).is_some()
+    }
+
+    /// True if a request would subscribe another person to a node elsewhere, or make one its owner. A service of this
+    /// server decides that itself, since it knows who has asked for a subscription. A personal node can do neither.
+    fn enrols_others(&self, stanza: &Stanza) -> bool {
+        let is_change = stanza.kind() == StanzaKind::Iq && stanza.iq_type() == IqType::Set;
+        let is_remote = |to| matches!(self.hosts.entity_of(to), Some(EntityKey::Domain(_)));
+        if !is_change || !stanza.to().is_some_and(is_remote) {
+            return false;
+        }
+        let Some(payload) = stanza.child("pubsub", ns::PUBSUB_OWNER) else { return false };
+        action_element(&payload).is_some_and(|verb| enrolled_others(verb, self.jid.as_str()).next().is_some())
     }
 }

@@ -10,6 +10,8 @@ mod refresh;
 mod restricted;
 mod sender_groups;
 
+pub(super) use direct_chats::OpenRequests;
+
 use super::User;
 use super::feature::StanzaDirection;
 use super::received::{FilterStep, ReceivedStanza};

@@ -12,6 +12,7 @@ use crate::user::{AccountFact, User, UserContinuation};
 use stentor_engine::{Effects, LogId, Now, QueryResult, StoreQuery, StoreWrite};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::id_timestamp;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_xmpp::{Jid, MessageType, Stanza};
 
 /// The number of entries that are read at once.
@@ -40,6 +41,12 @@ impl User {
         }
     }
 
+    /// True if a connected client gets an entry for this resource. With `is_device_only`, no other one does.
+    fn is_reached(&self, named: Option<&str>, is_device_only: bool) -> bool {
+        let exists = || self.resources.iter().any(|resource| Some(resource.name()) == named);
+        (!is_device_only || exists()) && self.is_present(named)
+    }
+
     /// True if this message counts as missed in case its recipient is absent.
     fn is_missed(&self, message: &Stanza, unix: u64) -> bool {
         self.is_absence_watched() && self.notification_kind(message, unix).is_some()
@@ -48,20 +55,17 @@ impl User {
     /// Decides about an entry before it is appended, and marks it if it has to be watched. Returns true if it is
     /// missed now. While other entries are watched, it is queued behind them.
     pub(crate) fn decide_absence(&self, entry: &mut LogEntry) -> bool {
-        let EntryDirection::In(targets @ (TargetResources::Any | TargetResources::Addressed)) =
-            entry.direction
-        else {
-            return false;
-        };
-        if entry.duplicate_of.is_some() || !self.is_missed(&entry.stanza, entry.at) {
+        let EntryDirection::In(targets) = entry.direction else { return false };
+        let is_device_only = targets == TargetResources::Device;
+        if entry.duplicate_of.is_some()
+            || !self.is_missed(&entry.stanza, entry.at)
+            || is_device_only && !NotificationMetadata::is_waking(&entry.stanza)
+        {
             return false;
         }
-        let named = if targets == TargetResources::Addressed {
-            entry.stanza.to().and_then(Jid::resource)
-        } else {
-            None
-        };
-        entry.is_watched = self.inbox.absence.is_watching || self.is_present(named);
+        let named =
+            if targets == TargetResources::Any { None } else { entry.stanza.to().and_then(Jid::resource) };
+        entry.is_watched = self.inbox.absence.is_watching || self.is_reached(named, is_device_only);
         !entry.is_watched
     }
 
@@ -79,7 +83,8 @@ impl User {
 
     fn is_overdue(&self, now: Now, id: LogId, inbox_entry: &InboxEntry) -> bool {
         let is_late = id_timestamp(id).saturating_add(ACK_TIMEOUT) <= now.unix;
-        inbox_entry.is_watched() && (is_late || !self.is_present(inbox_entry.addressed_resource.as_deref()))
+        let named = inbox_entry.addressed_resource.as_deref();
+        inbox_entry.is_watched() && (is_late || !self.is_reached(named, inbox_entry.is_device_only))
     }
 
     /// Runs after each event. Reads the watched entries that are due.

@@ -9,6 +9,7 @@ use crate::user::User;
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::webhooks::WebhookEventKind;
+use stentor_xmpp::Stanza;
 
 /// The record in the collection `state` that exists if a backend has acted for the account since its last client.
 pub(crate) const BACKEND_RECORD: &str = "backend";
@@ -44,9 +45,9 @@ impl User {
             || is_unused && kinds.into_iter().any(|kind| self.hosts.has_webhook(kind, self.jid.domain()))
     }
 
-    /// Makes room for a message of this size if a backend serves the account, and returns whether there is room. After
+    /// Makes room for a message if a backend serves the account, and returns whether there is room. After
     /// the archived messages, it evicts markers and the server's notices. A text that only the inbox has always stays.
-    pub(crate) fn evict_for_backend(&mut self, now: Now, bytes: usize, effects: &mut Effects) -> bool {
+    pub(crate) fn evict_for_backend(&mut self, now: Now, stanza: &Stanza, effects: &mut Effects) -> bool {
         if !self.is_served_by_backend() {
             return false;
         }
@@ -55,7 +56,7 @@ impl User {
             |entry: &InboxEntry| !entry.is_archived && !entry.is_marker && entry.is_server_notice;
         self.evict(
             now,
-            bytes,
+            stanza,
             &[
                 (DroppedKind::Archived, &|entry| entry.is_archived),
                 (DroppedKind::Markers, &is_unarchived_marker),

@@ -18,6 +18,8 @@ use bytes::Bytes;
 use core::ops::RangeBounds;
 use stentor_engine::{Effects, LogId, LogRow, Now, StoreQuery, ToSession};
 use stentor_entity_core::delivery::entry::LogEntry;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::stanza::xep_0203_delay;
 use stentor_entity_core::stanza::xep_0359_stanza_ids::{add_stanza_id, strip_own};
 use stentor_xmpp::{Stanza, StreamCondition, StreamError};
@@ -124,6 +126,7 @@ impl User {
     pub(crate) fn with_stanza_id(&self, id: LogId, stanza: &Stanza, is_archived: bool) -> Stanza {
         let mut stanza = stanza.clone();
         strip_own(&mut stanza, &self.jid);
+        NotificationMetadata::remove_from(&mut stanza);
         if is_archived || !self.has_archive() && !stanza.is_error() {
             add_stanza_id(&mut stanza, &self.jid, &self.ids.encode(id));
         }

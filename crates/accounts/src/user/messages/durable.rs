@@ -5,20 +5,37 @@
 //! message to a resource that does not exist. So the account keeps the notification until that resource is back. A
 //! device may never come back. So its notifications leave room for messages to the person, and old ones make room for
 //! new ones.
+//!
+//! A notification follows its item, by the [`NotificationMetadata`] in it: it is withdrawn when the item expires, or
+//! when its publisher is erased.
 
 use super::drop_notices::DroppedKind;
+use super::inbox::InboxEntry;
 use super::last_items::ItemNotification;
 use crate::user::User;
 use crate::user::messages::DeliveryDecision;
 use crate::user::received::{FilterStep, ReceivedStanza, rejected};
-use stentor_engine::{Effects, LogId, Now};
+use std::collections::BTreeSet;
+use stentor_engine::{Effects, LogId, LogRow, Now};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::node_model::event;
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, ns};
 
 /// Milliseconds for which a notification waits for its device, if others need the room: 30 days.
 const NOTIFICATION_TTL: u64 = 30 * 24 * 3_600 * 1_000;
+
+/// True for a durable notification from a service of any server, unless it begins or ends a subscription.
+pub(super) fn is_ordinary_notification(stanza: &Stanza) -> bool {
+    let is_ordinary =
+        || stanza.child("event", ns::PUBSUB_EVENT).is_some_and(|event| !event::changes_subscription(&event));
+    stanza.message_type() == MessageType::Normal
+        && stanza.from().is_some_and(|from| from.local().is_none())
+        // The metadata spare parsing the payload.
+        && (NotificationMetadata::is_in(stanza) || is_ordinary())
+}
 
 impl User {
     /// Keeps a notification for the device in its address. One to the bare JID continues like any other message, if
@@ -36,6 +53,9 @@ impl User {
             return FilterStep::Continue;
         }
         let Some(to) = stanza.to() else { return FilterStep::Continue };
+        if NotificationMetadata::has_expired(stanza, now.unix) {
+            return FilterStep::CONSUMED;
+        }
         let item = ItemNotification::from_stanza(stanza);
         if !is_reliable && item.is_some_and(|item| self.latest_notifications.has_overtaken(item)) {
             return FilterStep::CONSUMED;
@@ -50,8 +70,7 @@ impl User {
         let delivery = if is_online { DeliveryDecision::Named } else { DeliveryDecision::Offline };
         let has_room = is_online || to.is_bare() || self.evict_device_notifications(now, effects);
         let fits = has_room
-            && (self.has_capacity_for(delivery, stanza.size())
-                || self.evict_for_backend(now, stanza.size(), effects));
+            && (self.has_capacity_for(delivery, stanza) || self.evict_for_backend(now, stanza, effects));
         if !fits {
             self.report_full_inbox(effects);
             self.report_refused(now, stanza, effects);
@@ -67,6 +86,41 @@ impl User {
         let targets = if to.is_bare() { TargetResources::Any } else { TargetResources::Device };
         self.store_and_deliver(now, LogEntry::new(now, EntryDirection::In(targets), stanza.clone()), effects);
         FilterStep::CONSUMED
+    }
+
+    /// Withdraws the notifications whose items [have expired](NotificationMetadata::has_expired). It runs before each
+    /// event, so no client gets one, and none takes the room of a new one.
+    pub(crate) fn withdraw_expired(&mut self, now: Now, effects: &mut Effects) {
+        let Some(next_expiry) = self.inbox.next_expiry else { return };
+        // A session that has yet to attach may bring a copy.
+        if next_expiry.get() > now.unix || self.reattach.is_some() {
+            return;
+        }
+        let has_expired = |entry: &InboxEntry| entry.expires_at.is_some_and(|at| at.get() <= now.unix);
+        let expired = self.inbox.waiting.iter().filter(|(_, entry)| has_expired(entry));
+        let is_held = expired.clone().any(|(_, entry)| entry.holders > 0);
+        let expired: BTreeSet<LogId> = expired.map(|(id, _)| *id).collect();
+        if is_held {
+            self.erase_entries(now, &expired, effects);
+        } else {
+            self.erase_unsent_entries(now, &expired, effects);
+        }
+        self.inbox.next_expiry = self.inbox.waiting.values().filter_map(|entry| entry.expires_at).min();
+    }
+
+    /// Withdraws the notifications among these rows whose items this person has published.
+    pub(crate) fn withdraw_published_by(
+        &mut self,
+        now: Now,
+        person: &str,
+        rows: &[LogRow],
+        effects: &mut Effects,
+    ) {
+        let is_own = |row: &&LogRow| {
+            LogEntry::from_row(row)
+                .is_ok_and(|entry| NotificationMetadata::is_published_by(&entry.stanza, person))
+        };
+        self.erase_entries(now, &rows.iter().filter(is_own).map(|row| row.id).collect(), effects);
     }
 
     /// True if a message is a durable notification from a service of this server.

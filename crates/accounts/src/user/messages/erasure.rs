@@ -14,6 +14,14 @@ impl User {
             return;
         }
         self.withdraw_unacknowledged(|_, _, entry| entry.is_some_and(|id| ids.contains(&id)), effects);
+        self.erase_unsent_entries(now, ids, effects);
+    }
+
+    /// [`Self::erase_entries`] for entries that are in the queue of no stream. It saves searching those queues.
+    pub(super) fn erase_unsent_entries(&mut self, now: Now, ids: &BTreeSet<LogId>, effects: &mut Effects) {
+        if ids.is_empty() {
+            return;
+        }
         // An entry that is settled only in memory still proves which stanzas of a stream were handled.
         self.write_settled(now, effects);
         for id in ids.iter().copied() {

@@ -2,6 +2,7 @@
 
 use super::absence::AbsenceWatch;
 use super::drop_notices::{DroppedKind, is_server_notice, is_state_notice};
+use super::durable::is_ordinary_notification;
 use super::overflow::is_marker;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use core::ops::RangeBounds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use stentor_engine::{
     Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, LogId, Now,
     StreamId,
@@ -17,8 +19,11 @@ use stentor_engine::{
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
 use stentor_entity_core::delivery::{DedupKey, SettledEntry};
+use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::nodes::NotificationMetadata;
 use stentor_entity_core::state::stored;
-use stentor_xmpp::{Stanza, StanzaKind};
+use stentor_entity_core::webhooks::WebhookEventKind;
+use stentor_xmpp::{Jid, Stanza, StanzaKind};
 
 /// The maximum number of entries that one client has, and that stay in the log for the account's other clients. When
 /// there are more, the oldest are removed, and the streams of clients that would miss them end. Entries that are in
@@ -44,11 +49,29 @@ pub(crate) struct Inbox {
     /// True if a [backend](super::backend) has acted for the account since its last client.
     pub(crate) has_backend: bool,
     /// Bytes of the entries that no client has.
-    pub(super) bytes: usize,
+    bytes: usize,
+    /// The part of those entries that are PubSub notifications.
+    notifications: InboxUsage,
+    /// No entry expires before this time, in milliseconds since 1970 UTC.
+    pub(super) next_expiry: Option<NonZeroU64>,
     /// The last private message from a room.
     pub(super) last_muc_private: Option<Box<MucPrivateMessage>>,
     /// The watch for messages that no client acknowledges.
     pub(crate) absence: AbsenceWatch,
+}
+
+/// How much of an inbox's limits some entries take.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct InboxUsage {
+    pub count: usize,
+    pub bytes: usize,
+}
+
+impl InboxUsage {
+    /// True if one more entry of this size stays within these limits.
+    pub(super) fn has_capacity(self, size: usize, count_max: usize, bytes_max: usize) -> bool {
+        self.count < count_max && self.bytes + size <= bytes_max
+    }
 }
 
 #[derive(Debug)]
@@ -74,6 +97,10 @@ pub(crate) struct InboxEntry {
     pub(super) is_server_notice: bool,
     /// True if it is a notice that makes room for a person's message ([`is_state_notice`]).
     pub(super) is_state_notice: bool,
+    /// True if it is a [PubSub notification](is_ordinary_notification).
+    pub(super) is_notification: bool,
+    /// For a notification: when its item expires, in milliseconds since 1970 UTC.
+    pub(super) expires_at: Option<NonZeroU64>,
     /// Set if the entry is the server's notice that messages of this kind were dropped.
     notice: Option<DroppedKind>,
     /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
@@ -136,6 +163,9 @@ impl Inbox {
         let notice = DroppedKind::from_notice(&entry.stanza);
         let bytes = if notice.is_some() { 0 } else { bytes };
         self.notices += u32::from(notice.is_some());
+        let is_notification = is_ordinary_notification(&entry.stanza);
+        let metadata = NotificationMetadata::from_stanza(&entry.stanza);
+        let expires_at = metadata.and_then(|metadata| NonZeroU64::new(metadata.expires_at?));
         let inbox_entry = InboxEntry {
             bytes,
             holders: 0,
@@ -148,6 +178,8 @@ impl Inbox {
             is_marker: is_marker(&entry.stanza),
             is_server_notice: notice.is_none() && is_server_notice(&entry.stanza, hosts),
             is_state_notice: is_state_notice(&entry.stanza, hosts),
+            is_notification,
+            expires_at,
             notice,
             has_watch: entry.is_watched,
             stream_position,
@@ -155,6 +187,11 @@ impl Inbox {
         };
         self.waiting.insert(id, inbox_entry);
         self.bytes += bytes;
+        if is_notification {
+            self.notifications.count += 1;
+            self.notifications.bytes += bytes;
+        }
+        self.next_expiry = self.next_expiry.into_iter().chain(expires_at).min();
         self.absence.is_watching |= entry.is_watched;
     }
 
@@ -208,6 +245,24 @@ impl Inbox {
         self.waiting.len() - self.delivered - self.notices as usize
     }
 
+    /// The entries that count against a message. Notifications do not, so they keep none out, and none of them has to
+    /// be evicted for one.
+    pub(super) fn message_usage(&self) -> InboxUsage {
+        InboxUsage {
+            count: self.len() - self.notifications.count,
+            bytes: self.bytes - self.notifications.bytes,
+        }
+    }
+
+    /// The entries that count against this stanza. Against a notification, all do.
+    pub(super) fn usage_for(&self, stanza: &Stanza) -> InboxUsage {
+        if is_ordinary_notification(stanza) {
+            InboxUsage { count: self.len(), bytes: self.bytes }
+        } else {
+            self.message_usage()
+        }
+    }
+
     /// True if a notice of this kind waits for a client.
     pub(super) fn has_notice(&self, kind: DroppedKind) -> bool {
         self.waiting.values().any(|waiting| waiting.notice == Some(kind) && !waiting.is_delivered)
@@ -249,6 +304,10 @@ impl Inbox {
         if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
             waiting.is_delivered = true;
             self.bytes -= waiting.bytes;
+            if waiting.is_notification {
+                self.notifications.count -= 1;
+                self.notifications.bytes -= waiting.bytes;
+            }
             self.notices -= u32::from(waiting.notice.is_some());
             self.delivered += 1;
             self.unrecorded += 1;
@@ -340,10 +399,13 @@ impl User {
         let id = confirmation.id;
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects) {
             self.on_subscription_delivered(now, id, &stanza, effects);
-            let is_of_client =
-                stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(|from| !from.is_bare());
+            // A late error for a backend's message is needed only for its event.
+            let is_tracked = |from: &Jid| {
+                !from.is_bare() || self.hosts.has_webhook(WebhookEventKind::MessageRefused, self.jid.domain())
+            };
+            let is_tracked = stanza.kind() == StanzaKind::Message && stanza.from().is_some_and(is_tracked);
             let target = stanza.to().and_then(|to| self.hosts.entity_of(to));
-            if is_of_client && matches!(target, Some(EntityKey::Domain(_))) {
+            if is_tracked && matches!(target, Some(EntityKey::Domain(_))) {
                 self.delivery.track_bounceable(now, &stanza);
             }
         }
@@ -360,7 +422,7 @@ impl User {
             let reply = if is_own && !self.is_removed() { stanza.error_reply(error.clone()) } else { None };
             if let Some(reply) = &reply
                 && !self.has_capacity_for_error(reply.size())
-                && !self.evict_for_backend(now, reply.size(), effects)
+                && !self.evict_for_backend(now, reply, effects)
             {
                 return;
             }
@@ -381,30 +443,6 @@ impl User {
         }
     }
 
-    /// True if there is room for one more offline message of this size.
-    pub(crate) fn has_offline_capacity(&self, bytes: usize) -> bool {
-        let limits = &self.hosts.limits;
-        self.inbox.len() < limits.offline_messages_max && self.inbox.bytes + bytes <= limits.offline_bytes_max
-    }
-
-    /// True if there is room for a message of this size with this delivery decision. Connected clients get theirs even
-    /// if no offline messages are allowed.
-    pub(crate) fn has_capacity_for(&self, delivery: DeliveryDecision, bytes: usize) -> bool {
-        let limits = &self.hosts.limits;
-        let is_delivered = delivery != DeliveryDecision::Offline
-            && self.inbox.len() < limits.online_messages_max
-            && self.inbox.bytes + bytes <= limits.online_bytes_max;
-        is_delivered || self.has_offline_capacity(bytes)
-    }
-
-    /// True if there is room for an error of this size to this user's own message. Errors have higher limits, so that
-    /// messages from others do not displace them.
-    pub(crate) fn has_capacity_for_error(&self, bytes: usize) -> bool {
-        let limits = &self.hosts.limits;
-        self.inbox.len() < limits.offline_messages_max + limits.outbox_max + limits.errors_max
-            && self.inbox.bytes + bytes <= 2 * limits.offline_bytes_max.max(limits.online_bytes_max)
-    }
-
     /// Appends a message to the log.
     pub(crate) fn append_incoming(&mut self, entry: &LogEntry, effects: &mut Effects) -> LogId {
         self.ensure_id_key(entry.at, effects);
@@ -420,7 +458,7 @@ impl User {
     /// saves a second copy.
     pub(crate) fn store_returned(&mut self, now: Now, bytes: &Bytes, effects: &mut Effects) {
         let Some(stanza) = Stanza::from_bytes(bytes) else { return };
-        if self.has_offline_capacity(stanza.size()) {
+        if self.has_capacity_for(DeliveryDecision::Offline, &stanza) {
             self.append_incoming(
                 &LogEntry::new(now, EntryDirection::In(TargetResources::Any), stanza),
                 effects,

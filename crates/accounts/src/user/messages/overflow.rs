@@ -1,10 +1,11 @@
-//! The inbox of an account that is offline for long. When it is full, older messages are evicted if nobody misses them:
+//! The limits of an account's inbox. When it is full, older messages are evicted if nobody misses them:
 //! read markers and receipts first. For a person's message, the notices of rooms and nodes follow. For a contact's
 //! message, also those that the archive has. These stay there, and are no longer sent at the next login.
 //! If nothing can be evicted, the new message is refused (XEP-0160 3).
 //! The user gets a [notice](super::drop_notices) of what was evicted. An account that a
 //! [backend](super::backend) serves has its own rules.
 
+use super::DeliveryDecision;
 use super::drop_notices::{DroppedKind, is_state_notice};
 use super::inbox::InboxEntry;
 use crate::user::User;
@@ -37,6 +38,32 @@ pub(crate) fn is_marker(stanza: &Stanza) -> bool {
 }
 
 impl User {
+    /// True if there is room for one more offline message of this size.
+    pub(crate) fn has_offline_capacity(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        self.inbox.message_usage().has_capacity(bytes, limits.offline_messages_max, limits.offline_bytes_max)
+    }
+
+    /// True if there is room for a stanza with this delivery decision. Connected clients get theirs even if no offline
+    /// messages are allowed.
+    pub(crate) fn has_capacity_for(&self, delivery: DeliveryDecision, stanza: &Stanza) -> bool {
+        let limits = &self.hosts.limits;
+        let usage = self.inbox.usage_for(stanza);
+        let size = stanza.size();
+        let is_delivered = delivery != DeliveryDecision::Offline
+            && usage.has_capacity(size, limits.online_messages_max, limits.online_bytes_max);
+        is_delivered || usage.has_capacity(size, limits.offline_messages_max, limits.offline_bytes_max)
+    }
+
+    /// True if there is room for an error of this size to this user's own message. Errors have higher limits, so that
+    /// messages from others do not displace them.
+    pub(crate) fn has_capacity_for_error(&self, bytes: usize) -> bool {
+        let limits = &self.hosts.limits;
+        let count_max = limits.offline_messages_max + limits.outbox_max + limits.errors_max;
+        let bytes_max = 2 * limits.offline_bytes_max.max(limits.online_bytes_max);
+        self.inbox.message_usage().has_capacity(bytes, count_max, bytes_max)
+    }
+
     /// The error for a message that does not fit into the inbox.
     pub(crate) fn inbox_full_error(&self) -> StanzaError {
         let messages = self.hosts.limits.offline_messages_max;
@@ -64,11 +91,12 @@ impl User {
             return false;
         }
         if self.is_served_by_backend() {
-            return self.evict_for_backend(now, stanza.size(), effects);
+            return self.evict_for_backend(now, stanza, effects);
         }
         let is_text = !is_marker(stanza);
         let is_of_contact = stanza.from().is_some_and(|from| self.sees_presence(from));
-        let displaces_texts = is_text && is_archived && is_of_contact && self.inbox.len() >= WAITING_MIN;
+        let displaces_texts =
+            is_text && is_archived && is_of_contact && self.inbox.message_usage().count >= WAITING_MIN;
         let displaces_notices =
             message_notification_kind(stanza).is_some() && !is_state_notice(stanza, &self.hosts);
         let is_evicted_marker =
@@ -88,21 +116,22 @@ impl User {
             (DroppedKind::Notices, &is_evicted_notice),
             (DroppedKind::Archived, &is_evicted_text),
         ];
-        self.evict(now, stanza.size(), &rules, effects)
+        self.evict(now, stanza, &rules, effects)
     }
 
-    /// Evicts as many messages as a new one of this size needs: by one rule after the other, and the oldest first. No
+    /// Evicts as many messages as this new one needs: by one rule after the other, and the oldest first. No
     /// message may match two rules. Evicts nothing and returns false if the rules do not select enough.
     pub(super) fn evict(
         &mut self,
         now: Now,
-        size: usize,
+        stanza: &Stanza,
         rules: &[EvictionRule<'_>],
         effects: &mut Effects,
     ) -> bool {
         let limits = &self.hosts.limits;
-        let mut messages = (self.inbox.len() + 1).saturating_sub(limits.offline_messages_max);
-        let mut bytes = (self.inbox.bytes + size).saturating_sub(limits.offline_bytes_max);
+        let usage = self.inbox.usage_for(stanza);
+        let mut messages = (usage.count + 1).saturating_sub(limits.offline_messages_max);
+        let mut bytes = (usage.bytes + stanza.size()).saturating_sub(limits.offline_bytes_max);
         let mut evicted = Vec::new();
         for (kind, is_selected) in rules {
             let mut ids = Vec::new();

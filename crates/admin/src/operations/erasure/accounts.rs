@@ -1,5 +1,6 @@
-//! The other accounts' part of an erasure: their chats with the person, and the private messages and invitations that
-//! rooms have passed between the two. The person's own archive may be incomplete, so each account is probed.
+//! The other accounts' part of an erasure: their chats with the person, the private messages and invitations that
+//! rooms have passed between the two, and the waiting notifications of the person's items. The person's own archive may
+//! be incomplete, so each account is probed.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use stentor_entity_core::state::stored::ROWS_MAX;
 use stentor_xmpp::{BareJid, Jid, Stanza, ns};
 
 use super::erase_at;
+use super::nodes::notified_addresses;
 use super::rooms::{RoomIdentities, RoomIdentity};
 use crate::limits::ROOM_LOOKUPS_MAX;
 use crate::log_pages::LogPages;
@@ -43,8 +45,13 @@ pub(super) async fn erase_from_all(
             }
         }
         searched += page.len();
-        for account in context.filter_with_rows(page, &partner_probe).await? {
+        for account in context.filter_with_rows(page.clone(), &partner_probe).await? {
             erase_from(context, &account, person, vec![DeletionTarget::Chat(person.to_string())]).await?;
+        }
+        for account in context.filter_with_rows(page, &[StoreQuery::LogOpen { limit: 1 }]).await? {
+            if !notified_addresses(context, &account, person).await?.is_empty() {
+                erase_at(context, &account, person).await?;
+            }
         }
         caller.report_progress(format!("searched {searched} accounts"));
     }

@@ -68,9 +68,10 @@ pub(super) async fn erase_everywhere(
     // The person's nicknames are known only until the rooms are erased, so the accounts come first.
     let identities = rooms::identities(context, &rooms, person).await?;
     rooms::retract_messages(context, &rooms, person).await?;
+    // The nodes' last notifications reach the accounts before these are searched.
+    nodes::erase_from_all(context, caller, scope, person).await?;
     accounts::erase_from_all(context, caller, scope, person, &identities).await?;
     rooms::erase_from(context, &rooms, person).await?;
-    nodes::erase_from_all(context, caller, scope, person).await?;
     reports::dismiss_involving(context, person, scope).await?;
     erase_files(context, person).await
 }

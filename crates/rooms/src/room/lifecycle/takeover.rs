@@ -7,7 +7,7 @@ use super::wanted_members::{WantedMembers, not_acceptable};
 use crate::room::occupants::PresenceDetails;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, Now};
-use stentor_entity_core::protocol::declarations::{RoomDeclaration, UserRoomPolicy};
+use stentor_entity_core::protocol::declarations::{RoomDeclaration, UserCreatedPolicy};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
 use stentor_xmpp::StanzaError;
 
@@ -16,18 +16,18 @@ impl Room {
     ///
     /// # Errors
     /// The policy refuses the room, or the room belongs to a group.
-    pub(super) fn check_takeover(&self, policy: UserRoomPolicy) -> Result<bool, StanzaError> {
+    pub(super) fn check_takeover(&self, policy: UserCreatedPolicy) -> Result<bool, StanzaError> {
         match policy {
             _ if !self.is_user_created => Ok(false),
-            UserRoomPolicy::Keep => Ok(false),
-            UserRoomPolicy::Refuse => Err(not_acceptable(format!(
+            UserCreatedPolicy::Keep => Ok(false),
+            UserCreatedPolicy::Refuse => Err(not_acceptable(format!(
                 "A user has created {}. Take it over, or choose another address.",
                 self.jid
             ))),
-            UserRoomPolicy::TakeOver if self.is_membership_managed() => {
+            UserCreatedPolicy::TakeOver if self.is_membership_managed() => {
                 Err(not_acceptable(format!("{} is the room of a group, and cannot be taken over.", self.jid)))
             }
-            UserRoomPolicy::TakeOver => Ok(true),
+            UserCreatedPolicy::TakeOver => Ok(true),
         }
     }
 

@@ -16,7 +16,7 @@ pub(crate) const ENABLE: &str = "<iq type='set' id='e'><enable xmlns='urn:xmpp:p
     <field var='secret'><value>s3cret</value></field></x></enable></iq>";
 
 /// A phone with a push registration, and a desktop client. Both are connected.
-pub(super) fn new_scenario() -> Scenario {
+pub(crate) fn new_scenario() -> Scenario {
     let mut scenario = Scenario::online(&[PHONE, DESKTOP, ROMEO, SERVICE]);
     scenario.befriends("juliet@a.example", "romeo@b.example");
     scenario.enables_sm(PHONE, true);

@@ -9,12 +9,6 @@ use stentor_xmpp::Stanza;
 
 const PHONE: &str = "francisco@b.example/phone";
 
-/// The ids of the items of which the client was notified.
-fn received(scenario: &mut Scenario, client: &str) -> Vec<String> {
-    let item = |got: String| Some(got.split_once("<item id='")?.1.split_once('\'')?.0.to_owned());
-    scenario.take(client).into_iter().filter_map(item).collect()
-}
-
 /// Hamlet has a durable node, to which one of Francisco's devices has subscribed.
 fn with_device(limits: UserLimits) -> Scenario {
     let mut scenario = Scenario::with_limits(limits);

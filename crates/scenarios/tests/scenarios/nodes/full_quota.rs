@@ -18,6 +18,18 @@ fn with_gap(subscriber: &str) -> Scenario {
     scenario
 }
 
+/// [`with_gap`], and then messages fill his offline storage.
+fn with_full_storage(subscriber: &str) -> Scenario {
+    let mut scenario = with_gap(subscriber);
+    for id in ["1", "2"] {
+        scenario.sends(
+            HORATIO,
+            &format!("<message to='francisco@b.example' id='{id}'><body>Hi</body></message>"),
+        );
+    }
+    scenario
+}
+
 /// Francisco logs in. Returns what he receives.
 fn logs_in(scenario: &mut Scenario) -> String {
     scenario.connects(FRANCISCO);
@@ -34,7 +46,7 @@ fn require_approval() -> String {
 fn dropped_end_of_a_subscription_is_reported() {
     for subscriber in ["francisco@b.example", FRANCISCO] {
         for request in [require_approval(), format!("<delete node='{NODE}'/>")] {
-            let mut scenario = with_gap(subscriber);
+            let mut scenario = with_full_storage(subscriber);
             set(&mut scenario, HAMLET, "#owner", &request);
             scenario.restarts();
             let got = logs_in(&mut scenario);
@@ -45,7 +57,7 @@ fn dropped_end_of_a_subscription_is_reported() {
 
 #[test]
 fn dropped_subscription_requests_are_reported_once() {
-    let mut scenario = with_gap("francisco@b.example");
+    let mut scenario = with_full_storage("francisco@b.example");
     let owner = "<affiliation jid='francisco@b.example' affiliation='owner'/>";
     set(&mut scenario, HAMLET, "#owner", &format!("<affiliations node='{NODE}'>{owner}</affiliations>"));
     set(&mut scenario, HAMLET, "#owner", &require_approval());

@@ -3,6 +3,7 @@
 mod access;
 mod access_changes;
 mod affiliations;
+mod declaration;
 mod devices;
 mod full_quota;
 mod large;
@@ -15,6 +16,8 @@ mod response_size;
 mod retention;
 mod services;
 mod sessions;
+mod waiting;
+mod without_direct_chats;
 
 use stentor_scenarios::Scenario;
 
@@ -116,6 +119,12 @@ fn assert_gap_reported_once(scenario: &mut Scenario) {
         let got = scenario.take(FRANCISCO).concat();
         assert_eq!((got.contains(&entry(id)), got.contains("were skipped")), (true, reports_gap), "{got}");
     }
+}
+
+/// The ids of the items of which the client was notified.
+fn received(scenario: &mut Scenario, client: &str) -> Vec<String> {
+    let item = |got: String| Some(got.split_once("<item id='")?.1.split_once('\'')?.0.to_owned());
+    scenario.take(client).into_iter().filter_map(item).collect()
 }
 
 fn entry(text: &str) -> String {

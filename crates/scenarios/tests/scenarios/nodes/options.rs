@@ -180,3 +180,22 @@ fn fields_have_their_registered_types() {
         }
     }
 }
+
+/// Smack reads the size as an integer.
+#[test]
+fn form_has_no_word_as_the_size_of_payloads() {
+    for (home, shown) in HOMES.into_iter().zip(["<value>196608</value>", ""]) {
+        let mut scenario = online_scenario();
+        creates_at(&mut scenario, home, &[]);
+        let configure = |form: &str| format!("<configure node='{NODE}'>{form}</configure>");
+        let before = requests_at(&mut scenario, (HAMLET, home), "get", "#owner", &configure(""));
+        let field = before.split("<field ").find(|field| field.contains("max_payload_size")).unwrap();
+        assert!(field.contains(shown) && field.contains("<value>") != shown.is_empty(), "{field}");
+        let field = format!("<field var='pubsub#max_payload_size'>{shown}</field></x>");
+        let submit = configure(&form("node_config", &[]).replace("</x>", &field));
+        assert!(
+            requests_at(&mut scenario, (HAMLET, home), "set", "#owner", &submit).contains("type='result'")
+        );
+        assert_eq!(requests_at(&mut scenario, (HAMLET, home), "get", "#owner", &configure("")), before);
+    }
+}

@@ -6,7 +6,7 @@ use super::{A, B, C, R, administers, configures, join, says};
 use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
-    RoomDeclaration, RoomDeclared, SubscriptionState, UserRoomPolicy,
+    RoomDeclaration, RoomDeclared, SubscriptionState, UserCreatedPolicy,
 };
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_scenarios::{Scenario, bare};
@@ -15,7 +15,7 @@ const BOB: &str = "bob@b.example";
 const DAVE: &str = "dave@a.example/x";
 
 /// The ticket of Alice and Carol.
-fn ticket(if_user_created: UserRoomPolicy) -> RoomDeclaration {
+fn ticket(if_user_created: UserCreatedPolicy) -> RoomDeclaration {
     let mut declared = RoomDeclaration { if_user_created, ..declaration(&[ALICE, CAROL], &[]) };
     declared.people[1].nick = Some("Carol".to_owned());
     declared
@@ -39,17 +39,17 @@ fn users_room_is_kept_or_refused() {
     scenario.sends(B, &join("bob"));
     configures(&mut scenario, B, &[]);
     scenario.room_dies(R);
-    assert_eq!(sets(&mut scenario, &ticket(UserRoomPolicy::Refuse)), None);
+    assert_eq!(sets(&mut scenario, &ticket(UserCreatedPolicy::Refuse)), None);
     assert_eq!(describe(&mut scenario, R, CAROL).0, RoomAffiliation::None);
     for _ in 0..2 {
-        assert_eq!(sets(&mut scenario, &ticket(UserRoomPolicy::Keep)), Some((true, true)));
+        assert_eq!(sets(&mut scenario, &ticket(UserCreatedPolicy::Keep)), Some((true, true)));
     }
     assert_eq!(describe(&mut scenario, R, BOB).0, RoomAffiliation::Owner);
 }
 
 #[test]
 fn backends_own_room_is_neither_refused_nor_taken_over() {
-    for policy in [UserRoomPolicy::Refuse, UserRoomPolicy::TakeOver] {
+    for policy in [UserCreatedPolicy::Refuse, UserCreatedPolicy::TakeOver] {
         let mut scenario = online();
         assert_eq!(sets(&mut scenario, &ticket(policy)), Some((false, false)));
         let adds_bob = RoomDeclaration { if_user_created: policy, ..declaration(&[BOB], &[]) };
@@ -76,7 +76,7 @@ fn only_named_people_read_after_a_takeover() {
             scenario.sends(DAVE, &join("dave"));
             scenario.sends(DAVE, &subscribers::request("nick='dave'", &["messages"]));
         }
-        let declared = RoomDeclaration { keeps_bans: true, ..ticket(UserRoomPolicy::TakeOver) };
+        let declared = RoomDeclaration { keeps_bans: true, ..ticket(UserCreatedPolicy::TakeOver) };
         assert_eq!(sets(&mut scenario, &declared), Some((true, false)), "{config:?}");
         scenario.room_dies(R);
         scenario.wakes_room(R);
@@ -102,7 +102,7 @@ fn named_creator_stays_a_member_and_keeps_the_early_message() {
     scenario.sends(A, &join("ann"));
     scenario.sends(A, &says("early"));
     scenario.clear();
-    sets(&mut scenario, &ticket(UserRoomPolicy::TakeOver));
+    sets(&mut scenario, &ticket(UserCreatedPolicy::TakeOver));
     assert!(scenario.take(A).concat().contains("<status code='307'/>"));
     assert_eq!(
         describe(&mut scenario, R, ALICE),
@@ -123,5 +123,5 @@ fn room_from_before_the_upgrade_is_only_known_to_be_open() {
         true
     });
     scenario.room_dies(R);
-    assert_eq!(sets(&mut scenario, &ticket(UserRoomPolicy::Keep)), Some((false, true)));
+    assert_eq!(sets(&mut scenario, &ticket(UserCreatedPolicy::Keep)), Some((false, true)));
 }

@@ -35,6 +35,9 @@ fn each_way_to_one_person_is_refused_until_direct_chats_are_on() {
         format!("<presence to='{C}' id='1'><status>hello</status></presence>"),
         format!("<iq to='{C}' type='set' id='1'>{call}</iq>"),
         format!("<iq to='{R}/Carol' type='set' id='1'>{call}</iq>"),
+        format!("<iq to='{C}' type='get' id='1'><data xmlns='urn:example'>hello</data></iq>"),
+        format!("<iq to='{C}' type='get' id='1'><data xmlns='urn:example' text='hello'/></iq>"),
+        format!("<iq to='{R}/Carol' type='get' id='1'><ping xmlns='urn:xmpp:ping'><hello/></ping></iq>"),
     ];
     for stanza in ways {
         let mut scenario = in_room();
@@ -69,4 +72,20 @@ fn rooms_markers_and_own_devices_still_work() {
     scenario.assert_received(C, &["<message …<displayed …"]);
     scenario.sends(A, "<message to='alice@a.example' type='chat' id='3'><body>a note</body></message>");
     scenario.assert_received(A, &["<message …<body>a note</body>…"]);
+}
+
+#[test]
+fn empty_query_passes_and_gets_one_response() {
+    for to in [C.to_owned(), format!("{R}/Carol")] {
+        let mut scenario = in_room();
+        let query = "<query xmlns='http://jabber.org/protocol/disco#info' node='caps'";
+        scenario.sends(A, &format!("<iq to='{to}' type='get' id='1'>{query}/></iq>"));
+        let request = stentor_xmpp::Stanza::parse(&scenario.take(C).concat()).unwrap();
+        let head = format!("to='{}' id='{}'", request.from().unwrap(), request.id().unwrap());
+        scenario.sends(C, &format!("<iq {head} type='result'>{query}><feature var='first'/></query></iq>"));
+        scenario.assert_received(A, &["<iq …type='result'…var='first'…"]);
+        scenario.sends(C, &format!("<iq {head} type='result'><data xmlns='urn:example'>hello</data></iq>"));
+        scenario.sends(C, &format!("<iq {head} type='error'><error type='cancel'>hello</error></iq>"));
+        scenario.assert_received(A, &[]);
+    }
 }

@@ -1,9 +1,11 @@
 //! Webhook events: which changes cause one, and how they are queued for their receiver.
 
 mod absence;
+mod devices;
 mod kinds;
 mod message_kinds;
 mod queues;
+mod refusals;
 mod rooms;
 
 use serde_json::Value;
@@ -25,8 +27,10 @@ fn webhook_scenario(kinds: &[WebhookEventKind]) -> Scenario {
     scenario
 }
 
+/// All but those that each login causes.
 fn all_kinds() -> Vec<WebhookEventKind> {
-    WebhookEventKind::NAMED.iter().map(|(_, kind)| *kind).collect()
+    let named = WebhookEventKind::NAMED.iter().filter(|(name, _)| !name.starts_with("device."));
+    named.map(|(_, kind)| *kind).collect()
 }
 
 fn chat(to: &str, id: impl std::fmt::Display) -> String {

@@ -12,6 +12,7 @@ mod generated_clients;
 mod history;
 mod limits;
 mod message_ids;
+mod node_declaration;
 mod nodes;
 mod removal;
 mod rights;
@@ -138,6 +139,12 @@ fn column<'a>(page: &'a Value, field: &str) -> Vec<&'a str> {
 }
 
 /// S185
+/// The status and the message of an error.
+fn refusal(api: &ApiFixture, token: &str, operation: &str, input: &Value) -> (u16, String) {
+    let (status, error) = api.call_with_token(token, operation, input);
+    (status, error["error"].as_str().unwrap_or_default().to_owned())
+}
+
 #[test]
 fn admin_port_is_off_by_default_and_needs_tls() {
     assert_eq!(port(&CheckedServer::start(&[])), None);

@@ -3,14 +3,9 @@
 use serde_json::{Value, json};
 use stentor_testkit::client::send_iq;
 
-use super::{ApiFixture, JULIET, ROMEO, ROOM, column};
+use super::{ApiFixture, JULIET, ROMEO, ROOM, column, refusal};
 
 const ANN: &str = "ann@example.net";
-
-fn refusal(api: &ApiFixture, token: &str, operation: &str, input: &Value) -> (u16, String) {
-    let (status, error) = api.call_with_token(token, operation, input);
-    (status, error["error"].as_str().unwrap_or_default().to_owned())
-}
 
 #[test]
 fn bad_declaration_names_its_fault_and_creates_no_room() {

@@ -5,6 +5,7 @@ use stentor_testkit::checked::{PASSWORD, address, external, wait_for};
 use stentor_testkit::client::{SASL, TestClient, TestTlsConfig, send_iq};
 use stentor_testkit::scram::{self, ClientChannelBinding};
 
+use super::limits::to_nodes;
 use super::{ReloadCase, ReloadFixture, with};
 
 pub(super) const ROWS: &[ReloadCase] = &[
@@ -20,6 +21,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("host.refuse_lookalikes", "true", lookalike_is_refused),
     ("host.removed_name_days", "0", removed_name_is_free),
     ("host.room_creators", "'operator'", |fixture| !creates_room(fixture)),
+    ("host.node_creators", "'operator'", |fixture| !creates_node(fixture)),
     ("host.lock_new_rooms", "false", new_room_is_open),
     ("host.replay_read_messages", "false", |fixture| !replays_read_message(fixture)),
     ("host.mechanisms", "['PLAIN', 'SCRAM-SHA-1']", |fixture| {
@@ -128,6 +130,14 @@ fn creates_room(fixture: &ReloadFixture) -> bool {
     juliet.sync();
     fixture.server.allow_loaded("new@rooms.example.org");
     response.contains("code='201'")
+}
+
+fn creates_node(fixture: &ReloadFixture) -> bool {
+    let mut client = fixture.juliet("creates");
+    let response = to_nodes(&mut client, "", "<create node='own'/>");
+    to_nodes(&mut client, "#owner", "<delete node='own'/>");
+    fixture.server.allow_loaded("own");
+    response.contains("type='result'")
 }
 
 /// Juliet creates a room and does not configure it. Then Romeo tries to enter.

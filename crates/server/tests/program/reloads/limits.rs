@@ -111,7 +111,7 @@ fn offline_message_is_refused(fixture: &ReloadFixture) -> bool {
     fixture.receives(&mut client, "type='error'")
 }
 
-fn to_nodes(client: &mut TestClient, namespace: &str, request: &str) -> String {
+pub(super) fn to_nodes(client: &mut TestClient, namespace: &str, request: &str) -> String {
     let request = format!("<pubsub xmlns='http://jabber.org/protocol/pubsub{namespace}'>{request}</pubsub>");
     send_iq(client, "pubsub.example.org", "set", &request)
 }

@@ -27,6 +27,7 @@ const TABLES: &[&[ReloadCase]] = &[hosts::ROWS, limits::ROWS, federation::ROWS];
 const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.domain", "it adds and drops a host: domains.rs"),
     ("host.sealed", "it needs a stored domain: sealed.rs"),
+    ("host.device_offline_seconds", "it needs a receiver: the folder webhooks"),
     ("profile.name", "it needs a stored domain: domains.rs"),
     ("profile.certificate", "it needs a stored domain: domains.rs"),
     ("profile.key", "it needs a stored domain: domains.rs"),

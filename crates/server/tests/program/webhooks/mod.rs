@@ -14,7 +14,7 @@ use stentor_entity_core::webhooks::{QUEUE_COUNT, WebhookEventKind};
 
 use receiver::{MockWebhookReceiver, ReceiverBehavior};
 use stentor_testkit::checked::{CheckedServer, address, wait_for};
-use stentor_testkit::client::TestClient;
+use stentor_testkit::client::{TestClient, send_iq};
 use stentor_testkit::metrics::values;
 
 const KEY: &[u8] = &[7; 32];
@@ -97,6 +97,10 @@ fn each_kind_of_event_arrives_signed() {
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let kinds: BTreeSet<_> = WebhookEventKind::NAMED.iter().map(|(name, _)| (*name).to_owned()).collect();
     let server = start(&receiver, &format!("events = {:?}", Vec::from_iter(&kinds)));
+    let file = server.folder().join("stentor.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replacen("[[host]]", "[[host]]\ndevice_offline_seconds = 1", 1)).unwrap();
+    assert_succeeds(&server, "reload");
     let mut juliet = juliet(&server);
     send_messages(&mut juliet, [1]);
     receiver.wait_for_event("1");
@@ -129,6 +133,11 @@ fn each_kind_of_event_arrives_signed() {
         "<iq type='set' id='end' to='{room}'><query xmlns='{muc}#owner'><destroy/></query></iq>"
     ));
     server.ensure_account("new@example.org");
+    let block = "<block xmlns='urn:xmpp:blocking'><item jid='new@example.org'/></block>";
+    send_iq(&mut juliet, "", "set", block);
+    assert_succeeds(&server, "message send new@example.org juliet@example.org refused");
+    wait_for("the refusal", || receiver.events().iter().any(|event| event["type"] == "message.refused"));
+    drop(juliet);
     for command in ["disable new@example.org", "enable new@example.org", "remove new@example.org"] {
         assert_succeeds(&server, &format!("user {command}"));
     }
@@ -174,7 +183,7 @@ fn room_lists_no_disabled_member() {
     for payload in
         [format!("<query xmlns='{muc}#owner'><x xmlns='jabber:x:data' type='submit'/></query>"), members]
     {
-        stentor_testkit::client::send_iq(&mut juliet, room, "set", &payload);
+        send_iq(&mut juliet, room, "set", &payload);
     }
     assert_succeeds(&server, "user disable nurse@example.org");
     juliet.send(&format!("<message to='{room}' type='groupchat' id='1'><body>text</body></message>"));

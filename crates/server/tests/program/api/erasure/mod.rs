@@ -52,6 +52,10 @@ const STORED: &[(&str, &str)] = &[
     ("zqxmoderation", "own@"),
     ("zqxitem", "board@"),
     ("zqxownitem", "diary@"),
+    ("zqxposition", "away@"),
+    ("zqxposition", "juliet@"),
+    ("zqxsubmitted", "log@"),
+    ("zqxsubmitted", "away@"),
     ("zqxuser", "+groups"),
     ("zqxreport", "example.org"),
     ("zqxoffline", "+webhook"),
@@ -60,15 +64,11 @@ const STORED: &[(&str, &str)] = &[
 /// The words that the export has.
 const EXPORTED: &str = "zqxuser zqxName zqxnick zqxbookmark zqxpep zqxblocked zqxdirect zqxcorrected zqxprivate \
                         zqxoffline zqxinvitation zqxticket zqxedited zqxreply zqxreaction zqxretraction zqxmention \
-                        zqxleft zqxsubject zqxhistory zqxmoderation";
+                        zqxleft zqxsubject zqxhistory zqxmoderation zqxitem zqxownitem zqxsubmitted";
 
 /// The words that the export lacks, each with what its comment says about them.
-const NOT_EXPORTED: &[(&str, &str)] = &[
-    ("zqxtoken", "push registrations"),
-    ("zqxcontent", "uploaded files"),
-    ("zqxitem", "items in PubSub services"),
-    ("zqxreport", "abuse reports"),
-];
+const NOT_EXPORTED: &[(&str, &str)] =
+    &[("zqxtoken", "push registrations"), ("zqxcontent", "uploaded files"), ("zqxreport", "abuse reports")];
 
 /// The first cell of a row in the manual's table of what stays, and the test for the rows of the store that it means.
 type Exception = (&'static str, fn(&StoredRow) -> bool);
@@ -149,6 +149,7 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
     for (word, omission) in NOT_EXPORTED {
         assert!(!xml.contains(word) && xml.lines().nth(1).unwrap().contains(omission), "{word}: {xml}");
     }
+    assert!(!xml.contains("at the depot"), "{xml}");
     assert!(!xml.contains("romeo in the ticket") && !xml.contains("urn:stentor:rooms"), "{xml}");
     assert_eq!(xml.matches("zqxmany").count(), story::LONG_LOG, "{xml}");
 

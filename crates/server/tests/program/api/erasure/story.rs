@@ -278,6 +278,19 @@ impl Story<'_> {
         self.api.run(&format!("node create {ROMEO} board publish_model=open"));
         self.api.run(&format!("node subscribe {PERSON} board"));
         publish(&mut self.person, PUBSUB, "board", "a", "<entry xmlns='urn:example'>zqxitem</entry>");
+
+        // The node keeps only Romeo's item. The others wait for an account and for a device.
+        let subscribers = format!("--subscriber {AWAY} --subscriber {JULIET}/van");
+        self.api.run(&format!(
+            "node set depot max_items=1 --publisher {PERSON} --publisher {ROMEO} {subscribers}"
+        ));
+        publish(&mut self.person, PUBSUB, "depot", "a", "<entry xmlns='urn:example'>zqxposition</entry>");
+        publish(&mut self.romeo, PUBSUB, "depot", "b", "<entry xmlns='urn:example'>at the depot</entry>");
+        // A backend publishes for the person, who then loses the right to.
+        self.api.run(&format!("node set log --publisher {PERSON} --subscriber {AWAY}"));
+        let xml = "<entry xmlns='urn:example'>zqxsubmitted</entry>";
+        self.api.call("node.publish", json!({ "from": PERSON, "node": "log", "xml": xml }));
+        self.api.run(&format!("node set log --remove {PERSON}"));
     }
 
     fn reports(&mut self) {
