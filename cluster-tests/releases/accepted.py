@@ -12,6 +12,8 @@ CLOSED_SUBJECTS = "a client that was generated for an earlier release fails on t
 CORRECTED_RESULTS = [
     (r"^2da2d77 > stanzas > node's settings .* pubsub#(contact|language|purge_offline|roster_groups_allowed)\b",
      "the fields had other types than XEP-0060 registers"),
+    (r'^\w+ > stanzas > node.s settings .* pubsub#max_payload_size > .*: was "max", is "<string>"$',
+     "the manual gave a number of bytes, and Smack throws for anything else; a submitted form may still have `max`"),
     (r"^2da2d77 > stanzas > room's settings .* muc#roomconfig_(archivedays|avatarpresence|findnickname|presencemax)$",
      "XEP-0068 reserves the prefix for registered fields; a submitted form may still use these names"),
     (r"^f7c30a5 > manual with --json > certificates.md: certificate list > output > expires: was null",

@@ -84,6 +84,11 @@ CORRECTIONS = [
         after=[r'"chat\.list"', r'"chat\.read".*"last_id"'],
         lines=[r"> chat\.read > result > (status: was 404, is 200|body: lacks (error|kind): )",
                r"> chat\.read > result > (exit code: was 1, is 0|errors: missing .*not-found|output: further )"]),
+    Correction(
+        "a repeated node.subscribe does not send the last item again",
+        "docs/nodes.md", "`on_sub` sends it to each new subscriber.",
+        after=[r'"node\.subscribe"|<subscribe ', r'"node\.subscribe"'],
+        lines=[r'> node\.subscribe > [\w/-]+: missing \{"<": "message", .*pubsub#event\}event.*urn:xmpp:delay']),
 ]
 
 

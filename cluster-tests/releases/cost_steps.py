@@ -136,6 +136,8 @@ def messages() -> list[Step]:
         *(call(name, jid=ANN, node="news") for name in ["node.create", "node.subscribe"]),
         call("node.publish", from_=ANN, node="news", xml=NOTE),
         call("node.list", jid=ANN),
+        call("node.set", node="news", subscribers=[BOB]),
+        *(call(name, node="news") for name in ["node.show", "node.items"]),
         *(call(name, jid=ANN, node="news") for name in ["node.unsubscribe", "node.delete"]),
     ]
 

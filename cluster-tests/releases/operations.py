@@ -147,7 +147,11 @@ def messages(tour: Tour) -> None:
     step("node.publish", from_=JULIET, node="news", xml=NOTE)
     step("node.list", jid=JULIET, until=has_entries)
     step("node.unsubscribe", jid=ROMEO, node="news")
+    step("node.show", node="news")
+    step("node.items", node="news")
     step("node.delete", jid=JULIET, node="news")
+    step("node.set", node="commands", publishers=[JULIET], subscribers=[ROMEO])
+    step("node.delete, without its owner", node="commands")
 
 
 def rooms(tour: Tour) -> None:

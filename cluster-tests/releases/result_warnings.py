@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from harness import PASSWORD, Person
+from harness import DOMAIN, PASSWORD, Person
 from session import Session
 from tour import Tour, at, room, wait
 
@@ -57,6 +57,16 @@ def rooms(tour: Tour) -> None:
     step("user.remove, the only owner", jid=owner)
 
 
+def nodes(tour: Tour) -> None:
+    step = tour.step
+    create = "<pubsub xmlns='http://jabber.org/protocol/pubsub'><create node='taken'/></pubsub>"
+    Person(tour.server, "ann").result(f"type='set' to='pubsub.{DOMAIN}'", create)
+    step("node.set, created by a user", node="taken", if_user_created="keep")
+    step("node.set, without an account", node="van", subscribers=[at("nobody")])
+    step("node.set, an erased person", node="van", subscribers=[at("erased")])
+    step("node.set, waking by headlines", node="van", options=["wake_subscribers=1", "notification_type=headline"])
+
+
 def sheets(tour: Tour) -> None:
     def preview(label: str, file: str, **options: Any) -> None:
         tour.step(f"sheet.import, {label}", file=file, **options)
@@ -107,5 +117,5 @@ def bans(tour: Tour) -> None:
 
 def play(session: Session) -> None:
     tour = Tour(session, PROFILE)
-    for part in [accounts, rooms, sheets, groups, bans]:
+    for part in [accounts, rooms, nodes, sheets, groups, bans]:
         part(tour)

@@ -68,8 +68,9 @@ SUBJECTS = {
     "devices": Subject(
         "push.register push.register push.register client.list client.remove client.remove client.list.page "
         "check.push check.push.page push.test session.list session.kick message.send", "chat chat"),
-    "nodes": Subject("node.create node.delete node.list node.publish node.publish node.subscribe node.unsubscribe",
-                     "pubsub pep"),
+    "nodes": Subject(
+        "node.create node.delete node.list node.publish node.publish node.subscribe node.unsubscribe node.set "
+        "node.show node.items", "pubsub pep"),
     "moderation": Subject(
         "user.ban user.unban user.banned report.list report.show report.dismiss admin.grant admin.revoke admin.list "
         "audit", "report chat groupchat"),
