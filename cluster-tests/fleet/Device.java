@@ -57,9 +57,6 @@ public class Device {
         connection.setReplyTimeout(DEADLINE_MILLISECONDS);
         connection.setUseStreamManagement(true);
         connection.setUseStreamManagementResumption(true);
-        // Otherwise Smack sends requests again after a new login although they had their results. A node that keeps one item no
-        // longer recognises them, and publishes old positions a second time.
-        connection.addStanzaDroppedListener(stanza -> {});
         connection.addSyncStanzaListener(this::handle, StanzaTypeFilter.MESSAGE);
     }
 

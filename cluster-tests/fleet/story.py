@@ -46,12 +46,13 @@ class Fleet:
         return device
 
     def add_van(self, name: str, *, only_nodes: bool = False) -> None:
-        """Makes the calls that the manual shows."""
+        """Makes the calls with which the manual adds a van."""
         manual = (ROOT / "docs/devices.md").read_text().replace("van-7", name)
-        calls = re.findall(r"^api (\S+) '(.*?)'$", manual, re.MULTILINE | re.DOTALL)
+        examples = re.findall(r"^api (\S+) '(.*?)'$", manual, re.MULTILINE | re.DOTALL)
+        calls = [(operation, text) for operation, text in examples if name in text and operation != "node.publish"]
         assert [operation for operation, _ in calls] == ["user.add", "node.set", "node.set"], calls
-        for operation, fields in calls[1:] if only_nodes else calls:
-            self.call(operation, **json.loads(fields), repeat=409 if operation == "user.add" else 200)
+        for operation, text in calls[1:] if only_nodes else calls:
+            self.call(operation, **json.loads(text), repeat=409 if operation == "user.add" else 200)
 
     def set_node(self, node: str, **fields: Any) -> None:
         assert not self.call("node.set", node=node, **fields).warnings
@@ -186,8 +187,10 @@ class Story(Fleet):
         van.seen.expect(*commands)
         assert name_of(unacknowledged) in van.repeats.lines, van.repeats.lines
         van.results.expect("ok")
+        # After a new login, Smack also resends requests that had their results. None may be published again.
         self.events[POSITIONS].expect(positions[-1])
         dora.seen.expect(*positions)
+        assert self.items(POSITIONS, limit=len(positions)) == positions[::-1]
 
         self.events[other.jid].expect("box lost")
         other.link.reset()
