@@ -289,20 +289,18 @@ impl SubscriptionTable {
         hosts: &Hosts,
         addresses: impl IntoIterator<Item = &'a Jid>,
     ) -> Result<(), PubSubError> {
-        let mut all = self.len();
         let mut direct = self.direct.len();
         let mut by_user = BTreeMap::new();
-        for jid in addresses.into_iter().filter(|jid| self.get(jid).is_none()) {
+        for (added, jid) in addresses.into_iter().filter(|jid| self.get(jid).is_none()).enumerate() {
             let own = by_user.entry(jid.bare()).or_insert_with(|| self.for_user(&jid.to_bare()).count());
             let is_direct = self.relay_for(hosts, jid).is_none();
-            if all >= SUBSCRIBERS_MAX {
+            if self.len() + added >= SUBSCRIBERS_MAX {
                 return Err(PubSubError::TooManySubscriptions("This node", SUBSCRIBERS_MAX));
             } else if is_direct && direct >= DIRECT_MAX {
                 return Err(PubSubError::TooManySubscriptions("This node", DIRECT_MAX));
             } else if *own >= PER_USER_MAX {
                 return Err(PubSubError::TooManySubscriptions("At one node, an account", PER_USER_MAX));
             }
-            all += 1;
             direct += usize::from(is_direct);
             *own += 1;
         }
