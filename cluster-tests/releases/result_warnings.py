@@ -63,6 +63,8 @@ def nodes(tour: Tour) -> None:
     Person(tour.server, "ann").result(f"type='set' to='pubsub.{DOMAIN}'", create)
     step("node.set, created by a user", node="taken", if_user_created="keep")
     step("node.set, without an account", node="van", subscribers=[at("nobody")])
+    step("node.set, removal without an account", node="van", remove=[at("mistyped")])
+    step("node.set, a name without a domain", node="van", members=["ann"])
     step("node.set, an erased person", node="van", subscribers=[at("erased")])
     step("node.set, waking by headlines", node="van", options=["wake_subscribers=1", "notification_type=headline"])
 

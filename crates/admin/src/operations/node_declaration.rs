@@ -107,6 +107,23 @@ enum AccountState {
     Impossible,
 }
 
+impl AccountState {
+    /// The warning for a person in this state who gets the affiliation, or is removed.
+    fn warning(self, jid: &BareJid, affiliation: Option<NodeAffiliation>) -> Option<String> {
+        Some(match (self, affiliation) {
+            (Self::Usable, _) | (Self::Erased, None) => return None,
+            (Self::Erased, _) => format!("{jid} is left out, because the account was erased"),
+            (Self::Missing, None) => format!("{jid} has no account; check the spelling in `remove`"),
+            (Self::Missing, _) => {
+                format!("{jid} has no account; until it has one, no notification waits for it")
+            }
+            (Self::Impossible, _) => {
+                format!("{jid} is no account that this server can reach; write name@domain")
+            }
+        })
+    }
+}
+
 impl Set {
     fn policy(&self) -> UserCreatedPolicy {
         match self.if_user_created {
@@ -146,18 +163,7 @@ impl Set {
             stream::iter(lookups).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await?;
         let mut people = BTreeMap::new();
         for ((jid, affiliation), state) in named.into_iter().zip(states) {
-            let problem = match (state, affiliation) {
-                (AccountState::Usable, _) | (AccountState::Erased, None) => None,
-                (AccountState::Erased, _) => Some("is left out, because the account was erased"),
-                (AccountState::Missing, None) => Some("has no account; check the spelling in `remove`"),
-                (AccountState::Missing, _) => {
-                    Some("has no account; until it has one, no notification waits for it")
-                }
-                (AccountState::Impossible, _) => {
-                    Some("is no account that this server can reach; write name@domain")
-                }
-            };
-            warnings.extend(problem.map(|problem| format!("{jid} {problem}")));
+            warnings.extend(state.warning(&jid, affiliation));
             if affiliation.is_some() && state != AccountState::Erased {
                 people.insert(jid.to_string(), affiliation);
             }
