@@ -53,7 +53,8 @@ CORRECTIONS = [
         "the id of a push registration belongs to one device token",
         "docs/app-push.md", "It works for as long as the registration exists.",
         after=[r'"push\.register".*"resource"'],
-        lines=[r'> id: was "(/\w+)", is "\1~[\w-]{12}"$']),
+        # The audit log has the id that a removal was given.
+        lines=[r'> (id|entries > detail): was "(?P<name>/\w+)", is "(?P=name)~[\w-]{12}"$']),
     Correction(
         "the id of a replaced push registration removes nothing",
         "docs/app-push.md", "It works for as long as the registration exists.",
@@ -89,6 +90,11 @@ CORRECTIONS = [
         "docs/nodes.md", "`on_sub` sends it to each new subscriber.",
         after=[r'"node\.subscribe"|<subscribe ', r'"node\.subscribe"'],
         lines=[r'> node\.subscribe > [\w/-]+: missing \{"<": "message", .*pubsub#event\}event.*urn:xmpp:delay']),
+    Correction(
+        "a node's form has a number as max_payload_size",
+        "docs/nodes.md", "`max_payload_size` | 196,608 | The maximum size of an item in bytes.",
+        after=[r"<(configure|default)\b"],
+        lines=[r'> field pubsub#max_payload_size > value > #: was "max", is "\d+"$']),
 ]
 
 
