@@ -54,7 +54,7 @@ CORRECTIONS = [
         "docs/app-push.md", "It works for as long as the registration exists.",
         after=[r'"push\.register".*"resource"'],
         # The audit log has the id that a removal was given.
-        lines=[r'> (id|entries > detail): was "(?P<name>/\w+)", is "(?P=name)~[\w-]{12}"$']),
+        lines=[r'> (id|audit > .* > detail): was "(?P<name>/\w+)", is "(?P=name)~[\w-]{12}"$']),
     Correction(
         "the id of a replaced push registration removes nothing",
         "docs/app-push.md", "It works for as long as the registration exists.",
