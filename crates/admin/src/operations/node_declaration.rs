@@ -112,7 +112,7 @@ impl AccountState {
     fn warning(self, jid: &BareJid, affiliation: Option<NodeAffiliation>) -> Option<String> {
         Some(match (self, affiliation) {
             (Self::Usable, _) | (Self::Erased, None) => return None,
-            (Self::Erased, _) => format!("{jid} is left out, because the account was erased"),
+            (Self::Erased, _) => erasure::left_out_warning(jid.as_str()),
             (Self::Missing, None) => format!("{jid} has no account; check the spelling in `remove`"),
             (Self::Missing, _) => {
                 format!("{jid} has no account; until it has one, no notification waits for it")

@@ -204,7 +204,7 @@ impl Operation for Set {
         for member in &mut members {
             if erased.contains(&member.jid) {
                 member.reason = Some(UnsubscribedReason::NoAccount);
-                warnings.push(format!("{} is left out, because the account was erased", member.jid));
+                warnings.push(erasure::left_out_warning(&member.jid));
             }
         }
         Ok(DeclaredRoom {

@@ -86,6 +86,11 @@ pub(super) async fn may_be_erased(context: &AdminContext, person: &BareJid) -> O
     Ok(!matches!(results[..], [QueryResult::Record(Some(_))]))
 }
 
+/// The warning of a declaration that names an erased person.
+pub(super) fn left_out_warning(person: &str) -> String {
+    format!("{person} is left out, because the account was erased")
+}
+
 async fn erase_files(context: &AdminContext, person: &BareJid) -> OperationResult<()> {
     let Some(files) = &context.files else { return Ok(()) };
     match files.erase_account(person.to_string()).await {
