@@ -44,6 +44,12 @@ def was_never_delivered(match: re.Match[str], results: list[Any]) -> bool:
 
 CORRECTIONS = [
     Correction(
+        "a disabling without a reason keeps the earlier reason",
+        "docs/spreadsheet.md", "the preview warns about those that were banned or disabled with a reason",
+        after=[r'"user\.(disable|disable-many|ban)".*"reason"', r'"(user\.(disable|disable-many|ban)|sheet\.import)"'],
+        lines=[r'> disabled > reason: was null, is "text\d+"$',
+               r'> #: was .*"reason\\":null.*, is .*"reason\\":\\"text\d+']),
+    Correction(
         "a message that a reply has crossed is delivered",
         "docs/promise.md", "Each message reaches at least one of the recipient's clients",
         after=[r"type='(chat|groupchat)'><body>|message\.send|stanza\.send"] * 2,

@@ -91,6 +91,7 @@ def sheets(tour: Tour) -> None:
     preview("a group by its id", "Username,Groups\nann,5a\n")
     preview("a part of the people", "Username\nann\n", disable_missing=True)
     rows = "".join(f"guest{number},Guests\n" for number in range(LARGE_GROUP))
+    tour.step("user.remove, only invited", jid=at("listed"), everywhere=True)
     preview("a large group", f"Username,Groups\n{rows}")
 
 
@@ -115,6 +116,11 @@ def bans(tour: Tour) -> None:
     tour.do("user.ban", jid=rude)
     tour.server.token = own_token
     tour.step("user.unban, banned by another domain", jid=rude)
+    report = "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:abuse'/>"
+    block = f"<block xmlns='urn:xmpp:blocking'><item jid='{rude}'>{report}</item></block>"
+    Person(tour.server, "ann").result("type='set'", block)
+    wait("the report", lambda: tour.do("report.list")["entries"])
+    tour.step("user.remove, everywhere with an open report", jid=rude, everywhere=True)
 
 
 def play(session: Session) -> None:

@@ -45,16 +45,30 @@ fn page_follows_changes_of_groups_while_it_is_closed() {
 #[test]
 #[ignore = "needs Chromium"]
 fn administrator_invites_resets_and_bans() {
+    in_console("console.mjs", |_| vec![DOMAIN.to_owned()]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn volunteer_sees_who_is_suspended_invited_or_loses_a_restriction() {
+    in_console("club.mjs", |web| vec![format!("{web}/chat/"), DOMAIN.to_owned(), PASSWORD.to_owned()]);
+}
+
+/// Runs a story with the link of `stentor console`, and with the further arguments for the server's web address.
+fn in_console(story: &str, arguments: impl FnOnce(&str) -> Vec<String>) {
     let folder = browser().unwrap_or_else(|why| panic!("{why}"));
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
+    let chat = folder.join("node_modules/converse.js/dist");
     let settings = format!(
-        "[web]\nlisten = [\"{web}\"]\npublic_url = \"https://{web}\"\n[admin]\nlisten = [\"{admin}\"]\n"
+        "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\nchat = '{}'\n[admin]\nlisten = ['{admin}']\n",
+        chat.display()
     );
     let server = StandaloneServer::with(&settings).expect("it runs");
     server.add_user("alice", PASSWORD).expect("a new account");
     let printed = server.run_command(&["console"]).expect("a link");
     let mut node = child_command("node");
-    node.arg(folder.join("console.mjs")).args([printed.lines().next().unwrap_or_default(), DOMAIN]);
+    node.arg(folder.join(story)).arg(printed.lines().next().unwrap_or_default());
+    node.args(arguments(&format!("https://{web}")));
     println!("{}", scripted_scenario::run_script(&mut node, &server).unwrap_or_else(|why| panic!("{why}")));
 }
 

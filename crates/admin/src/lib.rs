@@ -81,6 +81,7 @@ pub use operation::{
     Done, LastEntryCursor, Operation, OperationEffect, OperationMetadata, OperationResult, ResultPage,
 };
 pub use operations::OPERATIONS;
+pub use page_login::OwnerLoginOutcome;
 pub use quotas::{CallerQuotas, RequestPermits, read_body};
 pub use stentor_entity_core::account_model::status::SelfRemovalError;
 pub use stentor_entity_core::names;

@@ -196,9 +196,6 @@ pub const SHEET_MISSING_QUIET_PERCENT_MAX: usize = 20;
 /// For how long the same chain of moves between groups counts as a retry.
 pub const GROUP_MOVES_RETRY_WINDOW: Duration = Duration::from_secs(24 * 3_600);
 
-/// The latest messages that are shown for a report that names none.
-pub const REPORT_LATEST_MESSAGES_MAX: usize = 5;
-
 /// Groups of a domain among which a table's group is looked up by its name.
 pub const TABLE_GROUPS_MAX: usize = 10_000;
 

@@ -26,6 +26,17 @@ impl LoginPageKind {
     }
 }
 
+/// The outcome of a login to the account page.
+#[derive(Debug)]
+pub enum OwnerLoginOutcome {
+    /// The login, with its secret.
+    Admitted(String),
+    /// The password is right, but the account is disabled. An app learns that too (RFC 6120 6.5.2).
+    Disabled,
+    /// The password is wrong, or the login is refused without a reason.
+    Refused,
+}
+
 impl AdminContext {
     /// Logs in to the console by password. Returns the caller and the login's secret. `None` if the password is wrong, or
     /// the account has no role in force.
@@ -50,8 +61,7 @@ impl AdminContext {
         Ok(Some((caller, self.store_administrator_login(proof, address).await?)))
     }
 
-    /// Logs in to the account page, and returns the login's secret. `None` if the password is wrong, or the account is not
-    /// active.
+    /// Logs in to the account page.
     ///
     /// # Errors
     /// A script refuses the login, a rate limit is exceeded, or the store has not responded.
@@ -60,12 +70,15 @@ impl AdminContext {
         address: IpAddr,
         jid: &BareJid,
         password: &str,
-    ) -> OperationResult<Option<String>> {
-        let Some(proof) = self.prove_password(address, jid, password).await? else { return Ok(None) };
-        if !self.admit_page_login(LoginPageKind::Account, jid, address).await? {
-            return Ok(None);
+    ) -> OperationResult<OwnerLoginOutcome> {
+        let Some(proof) = self.prove_password(address, jid, password).await? else {
+            return Ok(OwnerLoginOutcome::Refused);
+        };
+        if self.admit_page_login(LoginPageKind::Account, jid, address).await? {
+            return self.store_owner_login(jid, proof, address).await.map(OwnerLoginOutcome::Admitted);
         }
-        self.store_owner_login(jid, proof, address).await.map(Some)
+        let is_disabled = self.disabled_record(jid).await?.is_some();
+        Ok(if is_disabled { OwnerLoginOutcome::Disabled } else { OwnerLoginOutcome::Refused })
     }
 
     /// Returns the secret of a new login for an owner who has just set this password on the account page. `None` if it

@@ -31,6 +31,9 @@ use crate::{custom_output, generic_output, group_moves, selection, subjects, tit
 /// warning before the change.
 pub(crate) const STOP_FIELD: &str = "stop_on_warning";
 
+/// The fields with which a form starts ticked, because they refuse what a person may not have noticed.
+const CAUTIOUS_FIELDS: [&str; 2] = [STOP_FIELD, "only_leavers"];
+
 /// The response to showing or submitting a form.
 pub(crate) enum FormOutcome {
     Page(StatusCode, Box<ConsolePage>),
@@ -216,8 +219,14 @@ pub(crate) async fn show(
         return Err(cross_site_error());
     }
     let mut values = selection::initial_values(request, entry).await?;
-    if entry.fields().iter().any(|field| field.name == STOP_FIELD) {
-        values.0.push((STOP_FIELD.to_owned(), "true".to_owned()));
+    for field in entry.fields() {
+        if CAUTIOUS_FIELDS.contains(&field.name.as_str()) {
+            values.0.push((field.name, "true".to_owned()));
+        } else if field.name == "cause" && !values.contains("cause") {
+            // People leave together, and are suspended one by one.
+            let is_one = values.all("accounts").lines().count() <= 1;
+            values.0.push((field.name, if is_one { "suspended" } else { "left" }.to_owned()));
+        }
     }
     let values = &values;
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();

@@ -55,3 +55,6 @@ pub(crate) const NAME_CHARS_MAX: usize = 100;
 
 /// The number of open invitations at which a user can create no more on the account page.
 pub(crate) const OWN_INVITATIONS_MAX: usize = 20;
+
+/// The people of one cohort whom the summary of a preview names. A link leads to the rows of the others.
+pub(crate) const COHORT_NAMED_MAX: usize = 3;

@@ -82,6 +82,7 @@ pub(crate) async fn initial_values(
             group: parse_optional("group", values.get("_group"))?,
             host: parse_optional("host", values.get("_host"))?,
             disabled: values.get("_state") == DISABLED_STATE,
+            among: Vec::new(),
         };
         request.call(&input).await?.accounts
     };

@@ -1,18 +1,22 @@
 //! Shows above a form what it is about: the people, the message or the report that another page has chosen.
 //! The fields that name these things are then hidden.
 
-use stentor_admin::inputs::AccountJid;
-use stentor_admin::operations::{message_lookup, owned_rooms, report_details};
+use stentor_admin::inputs::{AccountJid, DisableCause};
+use stentor_admin::operations::{
+    message_lookup, owned_rooms, report_details, reports as report_list, user_selection,
+};
 use stentor_admin::{OperationEntry, OperationResult};
 
 use crate::custom_output::message_table;
 use crate::humanize::count;
 use crate::limits::SELECTED_NAMED_MAX;
-use crate::pages::{accounts, reports};
+use crate::pages::{REPORTS, accounts, reports};
 use crate::people::{self, with_people};
 use crate::request::{ConsoleRequest, FormValues, parse_required};
 use crate::selection::{CHOSEN_FIELD, accounts_field};
-use crate::view::{ConsolePage, NoticeBox, PeopleCard, PropertyCard, StatusTone, TableCard, TableCell};
+use crate::view::{
+    ConsolePage, NoticeBox, PageLink, PeopleCard, PropertyCard, StatusTone, TableCard, TableCell, address,
+};
 
 /// How a form changes because its subject is shown.
 #[derive(Default)]
@@ -94,6 +98,14 @@ async fn add_accounts(
         people: with_people(request, table).await?.rows.into_iter().flat_map(|row| row.cells).collect(),
         others: accounts.len().saturating_sub(SELECTED_NAMED_MAX) as u64,
     });
+    if entry.metadata.name == "user.enable-many" {
+        add_non_leavers(page, request, &accounts).await?;
+    }
+    if entry.metadata.name == "user.remove"
+        && let [account] = &accounts[..]
+    {
+        add_open_reports(page, request, account).await?;
+    }
     if entry.metadata.name == "user.trash" {
         let days = count(request.undo_delete_days(), "day");
         page.add(NoticeBox::new(
@@ -117,6 +129,56 @@ async fn add_accounts(
                 )
             });
         }
+    }
+    Ok(())
+}
+
+/// Shows all those of these accounts that are suspended or banned.
+async fn add_non_leavers(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    accounts: &[AccountJid],
+) -> OperationResult<()> {
+    if accounts.is_empty() {
+        return Ok(());
+    }
+    let input = user_selection::Select {
+        search: None,
+        group: None,
+        host: None,
+        disabled: true,
+        among: accounts.to_vec(),
+    };
+    let mut table = TableCard::new("Not leavers: suspended or banned", &["Account", "State"], "");
+    table.remark = "They stay disabled while “Only leavers” is ticked.".to_owned();
+    for (jid, disabled) in request.call(&input).await?.disabled {
+        if disabled.cause != Some(DisableCause::Left) {
+            table.add(vec![accounts::link(&jid), accounts::disabled_cell(&disabled)], []);
+        }
+    }
+    if !table.rows.is_empty() {
+        page.add(with_people(request, table).await?);
+    }
+    Ok(())
+}
+
+/// Says that an erasure would end the open reports about an account.
+async fn add_open_reports(
+    page: &mut ConsolePage,
+    request: &ConsoleRequest,
+    account: &AccountJid,
+) -> OperationResult<()> {
+    let about = Some(parse_required("about", account.as_str())?);
+    let input = report_list::List { host: None, about, after: None, limit: Some(1) };
+    if let Some(report) = request.call(&input).await?.entries.first() {
+        page.add(NoticeBox {
+            lead: "This person is reported.".to_owned(),
+            link: Some(PageLink::new("Review the report", address(REPORTS, &[("show", &report.id)]))),
+            ..NoticeBox::new(
+                StatusTone::Warn,
+                "“Everywhere” ends each open report about them, and deletes its messages.",
+            )
+        });
     }
     Ok(())
 }

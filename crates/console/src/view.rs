@@ -49,6 +49,7 @@ impl fmt::Display for HtmlBlock {
 
 impl HtmlSafe for HtmlBlock {}
 impl HtmlSafe for TableCell {}
+impl HtmlSafe for TableCard {}
 impl HtmlSafe for Avatar {}
 impl HtmlSafe for NoticeBox {}
 
@@ -199,9 +200,13 @@ pub(crate) struct TableCard {
     pub is_result: bool,
     /// Set if the rows can be ticked. The first cell of each is then an account.
     pub selection: Option<SelectionBar>,
+    /// A second table in the same card, which a search replaces together with this one.
+    pub following: Option<Box<Self>>,
 }
 
 pub(crate) struct TableRow {
+    /// The name by which a link leads to it.
+    pub anchor: Option<String>,
     pub cells: Vec<TableCell>,
     pub actions: Vec<PageLink>,
 }
@@ -214,7 +219,7 @@ impl TableCard {
 
     /// Adds a row. Its actions are those that the person may use.
     pub(crate) fn add(&mut self, cells: Vec<TableCell>, actions: impl IntoIterator<Item = Option<PageLink>>) {
-        self.rows.push(TableRow { cells, actions: actions.into_iter().flatten().collect() });
+        self.rows.push(TableRow { anchor: None, cells, actions: actions.into_iter().flatten().collect() });
     }
 
     fn has_actions(&self) -> bool {

@@ -203,7 +203,10 @@ impl<'a> ImportCollector<'a> {
         if is_ban {
             self.add(
                 owner,
-                TransferRecord::Disabled { reason: password.splitn(3, "--").nth(2).map(Into::into) },
+                TransferRecord::Disabled {
+                    reason: password.splitn(3, "--").nth(2).map(Into::into),
+                    cause: None,
+                },
             )?;
         }
         let password = Some(password.to_owned()).filter(|password| !password.is_empty() && !is_ban);
@@ -249,7 +252,10 @@ impl<'a> ImportCollector<'a> {
         if element.namespace() == BANNED {
             return self.add(
                 owner,
-                TransferRecord::Disabled { reason: element.child("reason", BANNED).map(ElementRef::text) },
+                TransferRecord::Disabled {
+                    reason: element.child("reason", BANNED).map(ElementRef::text),
+                    cause: None,
+                },
             );
         } else if element.is("storage", OLD_BOOKMARKS) {
             let mut rest = ElementBuilder::new("storage", OLD_BOOKMARKS);

@@ -20,6 +20,16 @@ impl<'a> ItemPages<'a> {
         Self { context, node, after: None, is_finished: false }
     }
 
+    /// Continues at the [position](Self::position) of an earlier reading.
+    pub fn starting_at(self, position: Option<&str>) -> Self {
+        Self { after: position.map(Into::into), ..self }
+    }
+
+    /// The position after the page that was read last. `None` if that was the last one.
+    pub fn position(&self) -> Option<&str> {
+        self.after.as_deref()
+    }
+
     /// The next items, each with its id. `None` at the end.
     ///
     /// # Errors

@@ -20,6 +20,16 @@ impl<'a> LogPages<'a> {
         Self { context, owner, contact, before: Some(LogId::END) }
     }
 
+    /// Continues at the [position](Self::position) of an earlier reading.
+    pub fn starting_at(self, position: LogId) -> Self {
+        Self { before: Some(position.min(LogId::END)), ..self }
+    }
+
+    /// Where the next page begins. `None` after the last one.
+    pub fn position(&self) -> Option<LogId> {
+        self.before
+    }
+
     /// The next page. `None` at the end.
     ///
     /// # Errors

@@ -107,6 +107,9 @@ pub struct ExportPage {
     /// The kind, in the plural, of each stored value that an export cannot hold.
     #[serde(default)]
     pub omitted: Vec<String>,
+    /// On the last page of a person's account: the rooms and nodes in which the person may have written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub written_in: Vec<TransferOwner>,
     /// `None` after the last page.
     pub next: Option<ExportCursor>,
 }

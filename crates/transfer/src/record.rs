@@ -22,6 +22,9 @@ pub enum TransferRecord {
     Disabled {
         /// The reason, which its user sees.
         reason: Option<String>,
+        /// `left`, `suspended` or `banned`. Without it, an account with a reason is suspended, and another has left.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        cause: Option<String>,
     },
     /// The end of the account's last session (XEP-0012). Members below format level 3 do not know this record.
     LastLogout {

@@ -391,6 +391,12 @@ pub(crate) enum Action {
         by: Device,
         room: Room,
     },
+    /// The person reports the last text of an author, and so blocks that nickname. They unblock it at once.
+    Report {
+        by: Device,
+        room: Room,
+        author: Person,
+    },
     MarkRoomRead {
         by: Device,
         room: Room,
@@ -451,6 +457,10 @@ pub(crate) enum Action {
     },
     ExportAccount(Person),
     ExportRoom(Room),
+    /// A moderator of this person's domain reads the copies in its reports.
+    ReadReports(Person),
+    /// A moderator of this person's domain closes its reports.
+    DismissReports(Person),
 }
 
 impl Action {
@@ -496,6 +506,7 @@ impl Action {
             | Self::PrivateMessage { by, .. }
             | Self::Invite { by, .. }
             | Self::RetractOwn { by, .. }
+            | Self::Report { by, .. }
             | Self::MarkRoomRead { by, .. }
             | Self::SubscribeToNode { by, .. }
             | Self::ReadArchive { by, .. }
@@ -550,6 +561,7 @@ impl Action {
             | Self::Invite { room, .. }
             | Self::Retract { room, .. }
             | Self::RetractOwn { room, .. }
+            | Self::Report { room, .. }
             | Self::MarkRoomRead { room, .. }
             | Self::ReadRoomArchive { room, .. }
             | Self::DiscoverRoom { room, .. }

@@ -193,6 +193,9 @@ const KINDS: &[(u64, usize, ActionFactory)] = &[
     (20, 1, |random| Action::ReadChat { account: random.person(), with: random.person() }),
     (40, 1, |random| Action::ExportAccount(random.person())),
     (30, 1, |random| Action::ExportRoom(random.room())),
+    (30, 2, |random| Action::Report { by: random.device(), room: random.room(), author: random.person() }),
+    (30, 2, |random| Action::ReadReports(random.person())),
+    (10, 1, |random| Action::DismissReports(random.person())),
 ];
 
 /// The kinds that have several steps, and so take no part in races.

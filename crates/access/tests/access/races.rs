@@ -97,7 +97,7 @@ fn continue_all(models: &[Model], started: Started, states: &mut Vec<State>) -> 
         if before.is_possible(action) {
             let mut model = before.clone();
             let expected =
-                model.apply(action, token, &Outcome { is_refused: !may_succeed, is_member: false });
+                model.apply(action, token, &Outcome { is_refused: !may_succeed, ..Outcome::default() });
             next.extend(may_succeed.then(|| model.clone()));
             states.push(State {
                 model,

@@ -381,6 +381,18 @@ fn push_notification_is_retried_unless_its_sender_is_blocked() {
 }
 
 #[test]
+fn report_keeps_a_retracted_message_until_it_is_closed() {
+    check(&[
+        &[CREATE_ROOM, join(Bob), Action::Say { by: Bob.desk(), room: ROOM, content: Content::Text }],
+        &[Action::Report { by: Alice.desk(), room: ROOM, author: Bob }],
+        &[Action::Report { by: Tina.desk(), room: ROOM, author: Bob }],
+        &[Action::RetractOwn { by: Bob.desk(), room: ROOM }, Action::ExportRoom(ROOM)],
+        &[Action::ReadReports(Alice), Action::ReadReports(Tina), Action::ExportAccount(Alice)],
+        &[Action::DismissReports(Alice), Action::ReadReports(Alice)],
+    ]);
+}
+
+#[test]
 fn new_account_retracts_only_its_own_messages() {
     let say = Action::Say { by: Tina.desk(), room: ROOM, content: Content::Text };
     let retract = Action::RetractOwn { by: Tina.desk(), room: ROOM };

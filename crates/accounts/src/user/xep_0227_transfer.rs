@@ -11,10 +11,11 @@ use std::sync::LazyLock;
 use stentor_auth::{Credential, HashAlgorithm};
 use stentor_engine::{Collection, Effects, LogId, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{ACCOUNT, ROSTER, STATE};
-use stentor_entity_core::account_model::{CREDENTIALS, DISABLED, DisabledRecord, REMOVED, ROLE};
+use stentor_entity_core::account_model::{
+    CREDENTIALS, DISABLED, DisableCause, DisabledRecord, REMOVED, ROLE,
+};
 use stentor_entity_core::admin_tasks::reports::OMITTED_REPORTS;
 use stentor_entity_core::archive::ArchiveIdCipher;
-use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{
     ExportStage, IMPORT_RECORD, ImportNotes, ImportResult, ImportState, Importer, invalid_address,
     omitted_script_data, parse_credentials,
@@ -67,9 +68,10 @@ pub fn personal_collections() -> Vec<Collection> {
 fn exported_state(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let exported = match &*record.key {
         DISABLED => {
-            let reason = stored::decode::<Value>(&record.value)
-                .and_then(|value| Some(value.get("reason")?.as_str()?.into()));
-            vec![TransferRecord::Disabled { reason }]
+            let disabled = DisabledRecord::recover(&record.value);
+            let is_default = disabled.cause() == DisableCause::default_for(disabled.reason.as_deref());
+            let cause = (!is_default).then(|| disabled.cause().name().to_owned());
+            vec![TransferRecord::Disabled { reason: disabled.reason.map(Into::into), cause }]
         }
         _ => {
             let mut exported: Vec<TransferRecord> =
@@ -161,8 +163,11 @@ impl Importer for User {
             }
             (_, None) => Err("this kind of data is not supported for a host".to_owned()),
             (TransferRecord::Credentials(_), _) => Ok(()),
-            (TransferRecord::Disabled { reason }, _) => {
-                self.set_disabled(now, Some(DisabledRecord::new(now.unix, reason.as_deref(), None)), effects);
+            (TransferRecord::Disabled { reason, cause }, _) => {
+                let reason = reason.as_deref();
+                let cause = cause.as_deref().and_then(DisableCause::from_name);
+                let cause = cause.unwrap_or(DisableCause::default_for(reason));
+                self.set_disabled(now, Some(DisabledRecord::new(now.unix, cause, reason, None)), effects);
                 Ok(())
             }
             (TransferRecord::LastLogout { at, status }, _) => {

@@ -1,6 +1,7 @@
 //! The types of inputs. Each is checked in one place, whether it comes as an argument, as JSON or from a form.
 
 mod addresses;
+mod disable_cause;
 mod file;
 mod member;
 mod password;
@@ -10,6 +11,7 @@ mod typed_address;
 mod username;
 
 pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
+pub use disable_cause::DisableCause;
 pub use file::TextFile;
 pub use member::MemberInput;
 pub use password::PasswordInput;

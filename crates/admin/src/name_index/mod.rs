@@ -26,7 +26,8 @@ use crate::registry::{VERSION, decode};
 use crate::tokens::digest;
 use crate::{AdminContext, OperationResult};
 pub use maintenance::NameIndexQueue;
-use terms::{NameQuery, indexed_text};
+pub(crate) use terms::NameQuery;
+use terms::indexed_text;
 
 const STATE_RECORD: &str = "name-index";
 const ENTRY_PREFIX: &str = "name-of";
@@ -74,13 +75,8 @@ impl AdminContext {
 
     /// True if a search for this text finds the account. It reads the account itself, and needs no index.
     pub(crate) async fn is_found_by(&self, account: &BareJid, text: &str) -> OperationResult<bool> {
-        let query = NameQuery::new(text);
-        // A text without a letter or a digit would match everybody.
-        if query.term_prefixes().is_empty() {
-            return Ok(false);
-        }
         let profile = self.profile_summary(account).await?;
-        Ok(profile.is_some_and(|profile| query.matches(account, &indexed_text(account, &profile))))
+        Ok(profile.is_some_and(|profile| NameQuery::new(text).finds(account, &profile)))
     }
 
     /// Finds at most `limit` accounts of a domain, or of all domains.

@@ -45,7 +45,7 @@ pub(super) fn terms(text: &str) -> BTreeSet<&str> {
 }
 
 /// A search text.
-pub(super) struct NameQuery {
+pub(crate) struct NameQuery {
     /// The spellings of the part before an `@`.
     spellings: BTreeSet<String>,
     /// The beginning of the domain, if the text has an `@`.
@@ -53,7 +53,7 @@ pub(super) struct NameQuery {
 }
 
 impl NameQuery {
-    pub(super) fn new(text: &str) -> Self {
+    pub(crate) fn new(text: &str) -> Self {
         let (name, domain) = text.split_once('@').unwrap_or((text, ""));
         Self { spellings: spellings(name), domain: prepare_domain_prefix(domain.trim()) }
     }
@@ -63,6 +63,12 @@ impl NameQuery {
         let longest =
             self.spellings.iter().filter_map(|spelling| words(spelling).max_by_key(|word| word.len()));
         longest.map(term).collect()
+    }
+
+    /// True if the search finds the person with this address and these names.
+    pub(crate) fn finds(&self, account: &BareJid, profile: &ProfileSummary) -> bool {
+        // A text without a letter or a digit would match everybody.
+        !self.term_prefixes().is_empty() && self.matches(account, &indexed_text(account, profile))
     }
 
     /// True if each word of one spelling is a part of the account's indexed text.

@@ -1,9 +1,10 @@
 //! Finds what a person has written in rooms and nodes, for an export or an erasure. It reads the store, and loads none.
 
 use futures_util::future::try_join_all;
-use stentor_engine::{EntityKey, LogRow, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::AUTHORSHIP;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
+use stentor_transfer::ExportCursor;
 use stentor_xmpp::BareJid;
 
 use super::ban::may_have_messages;
@@ -69,31 +70,37 @@ pub(super) async fn rooms_of(
     Ok(rooms)
 }
 
-/// Calls `visit` with each message of the account in a room. The index of authors has the archived ones. The others
-/// are at the end of the log.
-pub(super) async fn for_each_message(
+/// The messages of the account in one page of a room's log, and the position of the next page.
+///
+/// The index of authors has the archived messages, which are stage 0. The others are at the end of the log. Each later stage
+/// is one page of that.
+pub(super) async fn message_page(
     context: &AdminContext,
     room: &EntityKey,
     account: &BareJid,
-    mut visit: impl FnMut(&LogRow, LogEntry) -> OperationResult<()> + Send,
-) -> OperationResult<()> {
-    let passes = [(Some(contact(&account.to_jid())), usize::MAX), (None, UNARCHIVED_ENTRIES_MAX)];
-    for (author, entries_max) in passes {
-        let is_indexed = author.is_some();
-        let mut pages = LogPages::new(context, room, author);
-        let mut entries = 0;
-        while entries < entries_max
-            && let Some(rows) = pages.next_page().await?
-        {
-            entries += rows.len();
-            for row in &rows {
-                let Ok(entry) = LogEntry::from_row(row) else { continue };
-                let is_own = matches!(&entry.direction, EntryDirection::Groupchat(by) if by == account);
-                if is_own && entry.is_archived == is_indexed {
-                    visit(row, entry)?;
-                }
-            }
+    cursor: &ExportCursor,
+) -> OperationResult<(Vec<(LogRow, LogEntry)>, Option<ExportCursor>)> {
+    let is_indexed = cursor.stage == 0;
+    let position = cursor.after.as_deref().and_then(|id| id.parse().ok()).map_or(LogId::END, LogId);
+    let mut pages =
+        LogPages::new(context, room, is_indexed.then(|| contact(&account.to_jid()))).starting_at(position);
+    let rows = pages.next_page().await?.unwrap_or_default();
+    let after = pages.position().map(|id| id.0.to_string());
+    let next = match after {
+        None if is_indexed => Some(ExportCursor { stage: 1, after }),
+        Some(_) if is_indexed => Some(ExportCursor { stage: 0, after }),
+        Some(_) if cursor.stage.saturating_mul(rows.len()) < UNARCHIVED_ENTRIES_MAX => {
+            Some(ExportCursor { stage: cursor.stage + 1, after })
+        }
+        _ => None,
+    };
+    let mut messages = Vec::new();
+    for row in rows {
+        let Ok(entry) = LogEntry::from_row(&row) else { continue };
+        let is_own = matches!(&entry.direction, EntryDirection::Groupchat(by) if by == account);
+        if is_own && entry.is_archived == is_indexed {
+            messages.push((row, entry));
         }
     }
-    Ok(())
+    Ok((messages, next))
 }

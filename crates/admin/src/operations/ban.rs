@@ -16,7 +16,7 @@ use super::ban_list::{AccountOrigin, origin, rules_name};
 use super::space::size;
 use super::{files, invitation_list, reports, rooms, users};
 use crate::cli::{CliError, CliSession};
-use crate::inputs::{AccountJid, DomainInput, RoomJid, TimeInput};
+use crate::inputs::{AccountJid, DisableCause, DomainInput, RoomJid, TimeInput};
 use crate::last_administrator::AffectedAccounts;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, RETRACTIONS_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
 use crate::walk::{EntityWalk, WalkTarget, record_failure};
@@ -105,8 +105,8 @@ impl Operation for Ban {
     type Output = BanReport;
 
     fn target(&self) -> OperationTarget {
-        let since = self.since.map(|since| format!("since {since}"));
-        let flags = [(self.dry_run, "dry run"), (self.destroy_rooms, "destroy rooms")];
+        let since = self.since.map(|since| format!("{}{since}", Self::SINCE_DETAIL));
+        let flags = [(self.dry_run, Self::DRY_RUN_DETAIL), (self.destroy_rooms, Self::DESTROY_ROOMS_DETAIL)];
         let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
         let detail =
             Some(flags.chain(since).collect::<Vec<_>>().join(", ")).filter(|detail| !detail.is_empty());
@@ -200,6 +200,11 @@ impl Operation for Ban {
 }
 
 impl Ban {
+    // The words for its options in the audit log, from which a ban is repeated after a restore.
+    pub(crate) const DRY_RUN_DETAIL: &str = "dry run";
+    pub(crate) const DESTROY_ROOMS_DETAIL: &str = "destroy rooms";
+    pub(crate) const SINCE_DETAIL: &str = "since ";
+
     fn since(&self) -> u64 {
         self.since.map_or(0, |since| since.0)
     }
@@ -220,9 +225,14 @@ impl Ban {
         match context.send_command(jid, EntityCommand::Describe).await {
             Ok(_) if is_dry_run => {}
             Ok(_) => drop(
-                users::Disable { jid: jid.clone(), reason: self.reason.clone(), force: self.force }
-                    .run(context, caller)
-                    .await?,
+                users::Disable {
+                    jid: jid.clone(),
+                    cause: Some(DisableCause::Banned),
+                    reason: self.reason.clone(),
+                    force: self.force,
+                }
+                .run(context, caller)
+                .await?,
             ),
             Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
             Err(_) if stentor_xmpp::is_guest(jid) => {}

@@ -8,7 +8,7 @@ use stentor_entity_core::protocol::accounts::RecheckRooms;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
-use super::users;
+use super::enabling;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -77,7 +77,7 @@ impl Operation for Unban {
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
         if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
             let warnings = Vec::from_iter(remaining_bans_warning(context, caller, &jid));
-            return Ok(Done { warnings, ..users::Enable { jid }.run(context, caller).await? });
+            return Ok(Done { warnings, ..enabling::Enable { jid }.run(context, caller).await? });
         }
         let unban = |rules: &mut HostRules| {
             rules.banned.remove(jid.as_str());
@@ -135,7 +135,7 @@ async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult
     }
 }
 
-/// List the banned addresses of other servers. Banned local accounts are listed as disabled accounts
+/// List the banned addresses of other servers. Banned local accounts are in the list of accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Banned {

@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord, MemberRecord};
 use stentor_xmpp::BareJid;
 
+use super::invited_people::{self, InvitedPerson};
 use super::restrictions::everybody_warning;
+use super::user_list::DisabledEntry;
 use crate::cli::{CliError, CliSession, plural, table};
-use crate::inputs::{DomainInput, GroupJid};
+use crate::inputs::{DisableCause, DomainInput, GroupJid};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_CHARS_MAX, SEARCH_RESULTS_MAX};
 use crate::range::AddressRange;
 use crate::{
@@ -213,6 +215,10 @@ impl Operation for Search {
 pub struct Show {
     /// The group's id and domain, such as sales@example.org
     pub group: GroupJid,
+    /// Also list the people who are only invited to it. That reads all invitations. The text output always has them
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invited: bool,
 }
 
 /// One group.
@@ -223,6 +229,9 @@ pub struct GroupDetails {
     pub entry: GroupEntry,
     /// The group's members.
     pub members: Vec<GroupMember>,
+    /// With `invited`: the people who join the group with their accounts. They do not count as members yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub invited: Vec<InvitedPerson>,
     /// The number of accounts with pending changes. Zero once all changes are applied.
     pub pending: usize,
     /// The reasons for which a restriction that concerns the group does less than it seems to.
@@ -243,6 +252,9 @@ pub struct GroupMember {
     /// True if the account is disabled.
     #[serde(default)]
     pub is_disabled: bool,
+    /// Why the account is disabled. Omitted if it is not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<DisabledEntry>,
 }
 
 impl GroupMember {
@@ -254,8 +266,14 @@ impl GroupMember {
         record: &MemberRecord,
     ) -> OperationResult<Self> {
         let jid = BareJid::new(Some(local), domain).map_err(ControlError::unexpected)?;
-        let is_disabled = context.disabled_record(&jid).await?.is_some();
-        Ok(Self { jid: jid.to_string(), name: record.name.clone(), missing: record.missing, is_disabled })
+        let disabled = context.disabled_record(&jid).await?.map(DisabledEntry::from);
+        Ok(Self {
+            jid: jid.to_string(),
+            name: record.name.clone(),
+            missing: record.missing,
+            is_disabled: disabled.is_some(),
+            disabled,
+        })
     }
 }
 
@@ -268,7 +286,7 @@ impl Operation for Show {
         OperationTarget::domain(self.group.domain())
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupDetails> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<GroupDetails> {
         let stored = context.group(&self.group).await?;
         let records: Vec<_> = stored.listed_members().collect();
         let mut members = Vec::new();
@@ -284,12 +302,17 @@ impl Operation for Show {
         if entry.is_restricted || entry.has_everybody {
             warnings.extend(everybody_warning(context, self.group.domain()).await?);
         }
-        Ok(GroupDetails { entry, members, pending: stored.pending().count(), warnings })
+        let invited = if self.invited {
+            invited_people::in_group(context, caller, &self.group).await?
+        } else {
+            Vec::new()
+        };
+        Ok(GroupDetails { entry, members, invited, pending: stored.pending().count(), warnings })
     }
 
     fn format_output(
         &self,
-        GroupDetails { entry, members, pending, warnings }: &GroupDetails,
+        GroupDetails { entry, members, invited, pending, warnings }: &GroupDetails,
     ) -> Vec<String> {
         let mut lines = vec![
             format!("group: {}", entry.group),
@@ -312,9 +335,13 @@ impl Operation for Show {
             (*pending > 0).then(|| format!("changes are pending for {}", plural(pending, "account"))),
         );
         lines.push(format!("members: {}", entry.size));
-        lines.extend(members.iter().map(|GroupMember { jid, name, missing, is_disabled }| {
+        lines.extend(members.iter().map(|GroupMember { jid, name, missing, is_disabled, disabled }| {
             let name = name.as_ref().map(|name| format!(" as {name}")).unwrap_or_default();
-            let state = if *is_disabled { " (disabled)" } else { "" };
+            let state = match disabled.as_ref().and_then(|disabled| disabled.cause) {
+                Some(cause) if cause > DisableCause::Left => format!(" (disabled), {cause}"),
+                _ if *is_disabled => " (disabled)".to_owned(),
+                _ => String::new(),
+            };
             match missing {
                 0 => format!("  {jid}{name}{state}"),
                 _ => format!(
@@ -323,6 +350,11 @@ impl Operation for Show {
                 ),
             }
         }));
+        lines.extend(invited_people::lines(invited));
         lines
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        invited_people::call_and_print(cli_session, self, |show| &mut show.invited)
     }
 }

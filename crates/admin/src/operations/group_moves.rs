@@ -10,8 +10,9 @@ use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use tokio::sync::Mutex;
 
+use super::consequences::check_warnings;
 use super::invited_groups::GroupInvitations;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, check_warnings, ids};
+use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, ids};
 use super::user_batches::{AccountBatchReport, SkippedAccount, accounts_target};
 use super::user_groups::editable_group;
 use crate::audit::list_addresses;

@@ -8,8 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupMember};
 
+use super::consequences::{check_warnings, warnings_of};
 use super::invited_groups::GroupInvitations;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, check_warnings};
+use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};
 use super::restrictions::{everybody_warning, restricted_groups, wait_for_restriction_of_all};
 use crate::audit::list_addresses;
 use crate::cli::plural;
@@ -190,6 +191,10 @@ pub struct Add {
     /// profile]
     #[arg(long)]
     pub name: Option<String>,
+    /// Change nothing if there is a warning, such as a restriction that begins
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stop_on_warning: bool,
 }
 
 impl Operation for Add {
@@ -218,8 +223,12 @@ impl Operation for Add {
             let member = NewGroupMember { name: self.name.clone(), ..member };
             MemberChange::joining(PlannedPerson::Known(member), &self.group)
         });
-        MemberPlan::new(context, self.group.domain(), joining.collect()).await?.apply(context).await?;
-        GroupSize::read(context, &self.group, Vec::new()).await
+        let plan = MemberPlan::new(context, self.group.domain(), joining.collect()).await?;
+        // The result says by itself that a group is too large for shared contacts.
+        let warnings = warnings_of(&plan.restriction_changes(context).await?);
+        check_warnings(self.stop_on_warning, &[warnings.clone(), plan.size_warnings()].concat())?;
+        plan.apply(context).await?;
+        GroupSize::read(context, &self.group, warnings).await
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
@@ -459,7 +468,7 @@ impl Operation for Delete {
             leaving.extend(invitations.planned_changes(context, &[(&self.group, None)]).await?);
         }
         let plan = MemberPlan::new(context, self.group.domain(), leaving).await?;
-        let warnings = Vec::from_iter(plan.restriction_warning(context).await?);
+        let warnings = warnings_of(&plan.restriction_changes(context).await?);
         check_warnings(self.stop_on_warning, &warnings)?;
         context.change_group(&self.group, self.force && stored.head.is_directory, GroupEdit::Delete).await?;
         context.set_joined_by_new_accounts(&self.group, false).await?;

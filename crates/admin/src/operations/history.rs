@@ -51,6 +51,14 @@ pub struct MessageEntry {
     pub message: ArchiveEntry,
 }
 
+impl MessageEntry {
+    /// The entry for a message that has this id in its archive.
+    pub(super) fn new(id: String, message: ArchivedMessage) -> Self {
+        let author = message.author.as_ref().map(ToString::to_string);
+        Self { message: ArchiveEntry::new(id.clone(), message), id, author }
+    }
+}
+
 impl Operation for Search {
     const METADATA: OperationMetadata =
         OperationMetadata::new("archive.search", AdminRole::Administer, OperationEffect::Discloses);
@@ -320,9 +328,7 @@ async fn find(
                 && let Some(found) = ArchivedMessage::from_row(row)
                 && filter.matches(&found.stanza)
             {
-                let id = ids.id_for(row);
-                let author = found.author.as_ref().map(ToString::to_string);
-                entries.push(MessageEntry { id: id.clone(), author, message: ArchiveEntry::new(id, found) });
+                entries.push(MessageEntry::new(ids.id_for(row), found));
                 bytes += row.value.len();
             }
         }

@@ -1,7 +1,6 @@
 //! `stentor invitation links`: the links of the invitations that an imported list of people has created.
 
 use clap::Args;
-use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, StoreQuery};
@@ -9,13 +8,12 @@ use stentor_entity_core::account_model::invitations::{invitation_probe, invitati
 use stentor_entity_core::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_xmpp::BareJid;
 
-use super::bulk::exists;
 use super::invitation_list::query_invitations;
 use super::invitations::invitation_url;
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names};
+use super::invited_people::usable;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
-use crate::limits::WALK_PAGE_SIZE;
 use crate::listing::{CursorPage, PerHostList};
 use crate::{
     AdminContext, AdminRole, Caller, Operation, OperationEffect, OperationMetadata, OperationResult,
@@ -66,32 +64,22 @@ impl PerHostList for Links {
         limit: u32,
     ) -> OperationResult<(Vec<InvitationLink>, Option<String>)> {
         let task = AdminCommand::Invitations { contact: None, after: after.map(str::to_owned), limit };
-        let page = query_invitations(context, host, task).await?;
+        let mut page = query_invitations(context, host, task).await?;
+        page.entries.retain(|invitation| invitation.token.is_some());
         let records = InvitedGroupRecords::read(context, host.jid(), &page.entries).await?;
         let domain = host.jid().domain();
-        let mut stored = Vec::new();
-        for invited in &page.entries {
+        let mut links = Vec::new();
+        for invited in &usable(context, host.jid(), page.entries).await? {
             let (Some(name), Some(token)) = (&invited.name, &invited.token) else { continue };
             let Ok(account) = BareJid::new(Some(name), domain) else { continue };
             let uri = || invitation_uri(domain, token, Some(name), None, true);
-            let link = InvitationLink {
+            links.push(InvitationLink {
                 jid: account.to_string(),
                 name: invited.full_name.clone(),
                 groups: records.groups_of(invited),
                 link: invitation_url(context, domain, token).unwrap_or_else(uri),
                 ends: format_timestamp(invited.ends),
-            };
-            stored.push((account, link));
-        }
-        // An invitation for the name of an existing account can never be used.
-        let mut links = Vec::new();
-        for batch in stored.chunks(WALK_PAGE_SIZE) {
-            let taken = try_join_all(batch.iter().map(|(account, _)| exists(context, account))).await?;
-            for ((_, link), is_taken) in batch.iter().zip(taken) {
-                if !is_taken {
-                    links.push(link.clone());
-                }
-            }
+            });
         }
         Ok((links, page.next))
     }

@@ -16,9 +16,8 @@ use stentor_entity_core::account_model::invitations::{invitation_id, invitation_
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationSummary, format_timestamp};
 use stentor_xmpp::BareJid;
 
-use super::bulk::exists;
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names};
-use super::profiles;
+use super::{invited_people, profiles};
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -83,6 +82,10 @@ pub struct List {
     /// List only the invitations issued in this account's name, including those that only add a contact
     #[arg(long)]
     pub contact: Option<AccountJid>,
+    /// Also list the people from a spreadsheet whose links have expired
+    #[arg(long, conflicts_with = "contact")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
     /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -113,11 +116,17 @@ pub struct InvitationEntry {
     /// The groups that the account joins.
     #[serde(default)]
     pub groups: Vec<InvitedGroup>,
+    /// True if the link has expired. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_expired: bool,
+    /// True if the person is from a spreadsheet, and so can get a new link with `renew`. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_renewable: bool,
 }
 
 fn entry(
     issuer: &EntityKey,
-    InvitationSummary { id, name, contact, ends, full_name, note, .. }: InvitationSummary,
+    InvitationSummary { id, name, contact, ends, full_name, note, token, .. }: InvitationSummary,
     groups: Vec<InvitedGroup>,
 ) -> InvitationEntry {
     let issuer = issuer.jid().clone();
@@ -131,6 +140,8 @@ fn entry(
         full_name,
         note,
         groups,
+        is_expired: ends <= AdminContext::now(),
+        is_renewable: token.is_some(),
     }
 }
 
@@ -157,19 +168,15 @@ impl PerHostList for List {
         limit: u32,
     ) -> OperationResult<(Vec<InvitationEntry>, Option<String>)> {
         let contact = self.contact.as_ref().map(AccountJid::to_string);
-        let after = after.map(str::to_owned);
-        let page =
-            query_invitations(context, host, AdminCommand::Invitations { contact, after, limit }).await?;
+        let page = if self.expired && contact.is_none() {
+            invited_people::read_page(context, host, after, limit).await?
+        } else {
+            let after = after.map(str::to_owned);
+            query_invitations(context, host, AdminCommand::Invitations { contact, after, limit }).await?
+        };
         let records = InvitedGroupRecords::read(context, host.jid(), &page.entries).await?;
         let mut entries = Vec::new();
-        for invited in page.entries {
-            // An invitation for the name of an existing account can never be used: it is deleted with that account.
-            if let Some(name) = invited.name.as_deref()
-                && let Ok(account) = BareJid::new(Some(name), host.jid().domain())
-                && exists(context, &account).await?
-            {
-                continue;
-            }
+        for invited in invited_people::usable(context, host.jid(), page.entries).await? {
             // A revoked invitation from another host's account stays listed only if it reserves a name, so that an
             // operator can free the name.
             if invited.name.is_none()
@@ -242,8 +249,8 @@ impl Operation for List {
     }
 }
 
-/// Returns all valid invitations that a host stores, or those in the name of `contact`.
-pub(super) async fn all_invitations(
+/// Returns the valid invitations that a host stores in the name of `contact`.
+async fn all_invitations(
     context: &AdminContext,
     host: &BareJid,
     contact: Option<String>,

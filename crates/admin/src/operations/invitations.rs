@@ -5,12 +5,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::RegistrationPolicy;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
-use stentor_entity_core::account_model::invitations::{invitation_id, invitation_uri};
+use stentor_entity_core::account_model::invitations::{StoredInvitation, invitation_id, invitation_uri};
+use stentor_entity_core::admin_tasks::InvitationSummary;
 use stentor_entity_core::protocol::invitations::{CreateInvitation, RedeemInvitation};
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{BareJid, IqType, ns};
 
 use super::invited_groups::group_reference;
+use super::invited_people;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
@@ -53,6 +55,11 @@ pub struct Invite {
     #[arg(long, value_name = "TEXT")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// Give the invited person with this username, who is from a spreadsheet, a new link. They keep their name and groups,
+    /// and the old link stops working
+    #[arg(long, requires = "name", conflicts_with_all = ["contact", "groups", "note"])]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renew: bool,
 }
 
 fn days() -> u16 {
@@ -93,6 +100,12 @@ impl Operation for Invite {
                 "the note must be one line of at most {INVITATION_NOTE_CHARS_MAX} characters"
             )));
         }
+        let has_details = self.contact.is_some() || !self.groups.is_empty() || self.note.is_some();
+        if self.renew && (self.name.is_none() || has_details) {
+            return Err(ControlError::bad_request(
+                "to renew an invitation, specify only its username, its domain and the days",
+            ));
+        }
         check_days(self.days)
     }
 
@@ -111,7 +124,7 @@ impl Operation for Invite {
             }
             context.send_command(contact, EntityCommand::Describe).await?;
         }
-        let groups = self.group_ids(context, caller, &host, is_open).await?;
+        let mut groups = self.group_ids(context, caller, &host, is_open).await?;
         let (name, skeleton) = match &self.name {
             None => (None, None),
             Some(name) => {
@@ -120,6 +133,12 @@ impl Operation for Invite {
                 (Some(name), Some(context.administration.invitation_skeleton(&account)))
             }
         };
+        let mut renewed = None;
+        if self.renew {
+            let earlier = listed_person(context, caller, &host, name.as_deref()).await?;
+            groups.clone_from(&earlier.groups);
+            renewed = Some(earlier);
+        }
         let token = new_token()?;
         let ends = expiry(self.days);
         let contact = self.contact.as_ref().map(|contact| contact.as_str());
@@ -131,9 +150,10 @@ impl Operation for Invite {
                 contact: contact.map(Into::into),
                 groups,
                 skeleton,
-                full_name: None,
+                full_name: renewed.as_ref().and_then(|earlier| earlier.full_name.clone()),
                 note,
-                keeps_token: false,
+                keeps_token: renewed.is_some(),
+                replaces: renewed.map(|earlier| earlier.id),
             };
             context.send_request(&host, invitation).await?;
         }
@@ -175,6 +195,25 @@ impl Operation for Invite {
         lines.push(format!("valid for one account, and for {}", plural(invitation.days, "day")));
         lines
     }
+}
+
+/// The invitation of the person from a spreadsheet who has this username.
+async fn listed_person(
+    context: &AdminContext,
+    caller: &Caller,
+    host: &BareJid,
+    name: Option<&str>,
+) -> OperationResult<InvitationSummary> {
+    // Whoever has the link can join its groups.
+    caller.require_role(&super::groups::Add::METADATA)?;
+    let jid = BareJid::new(name, host.domain()).map_err(ControlError::bad_request)?;
+    let invitations = invited_people::invitations_for(context, &jid).await?;
+    let listed = invitations.iter().find(|invitation| invitation.is_of_listed_person());
+    listed.map(StoredInvitation::summary).ok_or_else(|| {
+        ControlError::not_found(format!(
+            "no spreadsheet has invited {jid}, so there is nothing to renew; create a new invitation"
+        ))
+    })
 }
 
 /// Refuses a number of days for which no invitation can be valid.

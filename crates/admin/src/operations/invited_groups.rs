@@ -9,7 +9,8 @@ use stentor_entity_core::admin_tasks::{AdminCommand, InvitationSummary};
 use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord};
 use stentor_xmpp::BareJid;
 
-use super::invitation_list::{all_invitations, query_invitations};
+use super::invitation_list::query_invitations;
+use super::invited_people::{open_invitations, usable};
 use super::member_plan::{MemberChange, PlannedPerson};
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};
@@ -95,7 +96,8 @@ pub(super) struct GroupInvitations {
     all: Vec<InvitationSummary>,
 }
 
-fn is_invited_to(invitation: &InvitationSummary, group: &BareJid, head: &GroupRecord) -> bool {
+/// True if an invitation leads into this group, whose record is `head`.
+pub(super) fn is_invited_to(invitation: &InvitationSummary, group: &BareJid, head: &GroupRecord) -> bool {
     let id = group.local().unwrap_or_default();
     stored_references(invitation).any(|(_, reference)| is_reference_to(reference, id, head))
 }
@@ -108,7 +110,7 @@ fn invited_name(invitation: &InvitationSummary) -> String {
 impl GroupInvitations {
     pub(super) async fn read(context: &AdminContext, domain: &str) -> OperationResult<Self> {
         let host = BareJid::parse(domain).map_err(ControlError::bad_request)?;
-        let all = all_invitations(context, &host, None).await?;
+        let all = usable(context, &host, open_invitations(context, &host).await?).await?;
         Ok(Self { host, all })
     }
 

@@ -7,7 +7,6 @@ use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::archive::aliases;
 use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 
-use super::archives::ArchiveEntry;
 use super::history::MessageEntry;
 use super::rooms::require_room_service;
 use crate::inputs::RoomJid;
@@ -98,9 +97,7 @@ impl<'a> ArchiveReader<'a> {
         let mut entries = Vec::new();
         for row in rows {
             let Some(found) = ArchivedMessage::from_row(row) else { continue };
-            let author = found.author.as_ref().map(ToString::to_string);
-            let id = self.ids.id_for(row);
-            entries.push(MessageEntry { message: ArchiveEntry::new(id.clone(), found), id, author });
+            entries.push(MessageEntry::new(self.ids.id_for(row), found));
         }
         Ok(entries)
     }

@@ -16,11 +16,13 @@ pub mod chats;
 pub mod clock;
 pub mod cluster;
 pub mod components;
+pub mod consequences;
 pub mod console;
 pub mod contacts;
 pub mod devices;
 pub mod dns;
 pub mod domains;
+pub mod enabling;
 mod erasure;
 pub mod files;
 mod former_memberships;
@@ -34,6 +36,7 @@ pub mod invitation_links;
 pub mod invitation_list;
 pub mod invitations;
 pub mod invited_groups;
+pub mod invited_people;
 pub mod ldap;
 pub mod login_check;
 mod member_plan;
@@ -45,6 +48,7 @@ pub mod nodes;
 pub mod overview;
 pub mod owned_rooms;
 pub mod password_reset;
+pub mod person_export;
 pub mod process;
 pub mod profiles;
 pub mod push;
@@ -111,8 +115,8 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<password_reset::Reset>(),
     OperationEntry::new::<users::Disable>(),
     OperationEntry::new::<user_batches::DisableMany>(),
-    OperationEntry::new::<user_batches::EnableMany>(),
-    OperationEntry::new::<users::Enable>(),
+    OperationEntry::new::<enabling::EnableMany>(),
+    OperationEntry::new::<enabling::Enable>(),
     OperationEntry::new::<ban::Ban>(),
     OperationEntry::new::<ban_list::Unban>(),
     OperationEntry::new::<ban_list::Banned>(),

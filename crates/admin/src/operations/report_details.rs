@@ -1,12 +1,13 @@
 //! `stentor report show`: one report, with the messages that it is about.
 //!
-//! A report stores no text. The messages are read from the archive of the reporter or of the room.
+//! The messages are read from the archive of the reporter or of the room. The report's copies stand in for those that were
+//! removed there.
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, LogId};
-use stentor_entity_core::admin_tasks::reports;
+use stentor_entity_core::admin_tasks::reports::{self, LATEST_MESSAGES_MAX, MessageCopy};
 use stentor_entity_core::delivery::entry::contact;
 use stentor_entity_core::first_log_id_at;
 use stentor_xmpp::{BareJid, Jid};
@@ -14,7 +15,6 @@ use stentor_xmpp::{BareJid, Jid};
 use super::history::MessageEntry;
 use super::message_lookup::{ArchiveReader, line};
 use super::reports::{ReportEntry, ReportId, entry, report_lines};
-use crate::limits::REPORT_LATEST_MESSAGES_MAX;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
@@ -36,9 +36,12 @@ pub struct Show {
 pub struct ReportDetails {
     /// The fields that `report list` returns.
     pub report: ReportEntry,
-    /// The reported messages that are still in an archive, oldest first. If the report names none, these are the last
-    /// ones before the report, as far as the caller may read that archive.
+    /// The reported messages, oldest first. If the report names none, these are the last ones before the report, as far
+    /// as the caller may read that archive.
     pub messages: Vec<MessageEntry>,
+    /// The ids of those that were removed from their archive since, and that only the report still has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<String>,
 }
 
 impl Operation for Show {
@@ -54,8 +57,9 @@ impl Operation for Show {
         let ReportId(id, host) = &self.id;
         context.require_served(host.domain())?;
         let host = EntityKey::User(host.clone());
-        let results =
-            context.read(host.clone(), vec![reports::query_by_ids(std::slice::from_ref(id))]).await?;
+        let queries = vec![reports::query_by_ids(std::slice::from_ref(id)), reports::copies_query(id)];
+        let mut results = context.read(host.clone(), queries).await?;
+        let copies = results.pop().as_ref().map(reports::parse_copies).unwrap_or_default();
         let stored = reports::parse_reports(&results).0.pop();
         let report = entry(&host, stored.ok_or_else(|| self.id.not_found())?);
         let reporter = BareJid::parse(&report.reporter).map_err(ControlError::internal)?;
@@ -77,16 +81,37 @@ impl Operation for Show {
         } else {
             archives.named(&report).await?
         };
+        let removed = restore_removed(&mut messages, &copies);
         messages.sort_by(|one, other| (&one.message.time, &one.id).cmp(&(&other.message.time, &other.id)));
         messages.dedup();
-        Ok(ReportDetails { report, messages })
+        Ok(ReportDetails { report, messages, removed })
     }
 
     fn format_output(&self, details: &ReportDetails) -> Vec<String> {
         let mut lines = report_lines(&details.report);
-        lines.extend(details.messages.iter().map(line));
+        for entry in &details.messages {
+            let mark = if details.removed.contains(&entry.id) { "  (removed since)" } else { "" };
+            lines.push(line(entry) + mark);
+        }
         lines
     }
+}
+
+/// Puts each copy in the place of its message, if the archive has removed that. Returns the ids of these.
+fn restore_removed(messages: &mut Vec<MessageEntry>, copies: &[MessageCopy]) -> Vec<String> {
+    let mut removed = Vec::new();
+    for copy in copies {
+        let Some(entry) = copy.message().map(|message| MessageEntry::new(copy.id.clone(), message)) else {
+            continue;
+        };
+        let is_intact = messages.iter().any(|stored| stored.id == copy.id && !stored.message.is_removed);
+        if !is_intact && !entry.message.is_removed && !entry.message.is_removal_notice {
+            messages.retain(|stored| stored.id != copy.id);
+            messages.push(entry);
+            removed.push(copy.id.clone());
+        }
+    }
+    removed
 }
 
 /// The archives in which the messages of a report can be.
@@ -126,7 +151,7 @@ impl ReportArchives<'_> {
         let mut messages =
             archive.between(Some(contact(&sender)), LogId(0), end, SEARCHED_ENTRIES_MAX).await?;
         messages.retain(|entry| is_from_reported(entry, report) && !entry.message.is_removal_notice);
-        messages.truncate(REPORT_LATEST_MESSAGES_MAX);
+        messages.truncate(LATEST_MESSAGES_MAX);
         Ok(messages)
     }
 }

@@ -96,6 +96,18 @@ pub struct ReportEntry {
     pub more_messages: u64,
 }
 
+impl ReportEntry {
+    /// The address of the person behind the report, as far as it is known.
+    pub fn offender(&self) -> &str {
+        self.author.as_deref().unwrap_or(&self.reported)
+    }
+
+    /// The report in a few words.
+    pub(super) fn describe(&self) -> String {
+        format!("{} by {} about {} ({})", self.id, self.reporter, self.offender(), self.reason)
+    }
+}
+
 pub(super) fn entry(host: &EntityKey, report: UserReport) -> ReportEntry {
     let id = ReportId(report.id(), host.jid().clone()).to_string();
     let UserReport { at, reporter, reported, author, reason, comment, messages, more, .. } = report;
@@ -243,46 +255,58 @@ pub(super) async fn dismiss_about(
 ) -> OperationResult<u64> {
     let about = Some(about.as_str());
     let query = |after: Option<&str>, limit| reports::page_query(about, after, limit, AdminContext::now());
-    dismiss_matching(context, scope, query, |_| true, is_dry_run).await
+    let mut count = 0;
+    dismiss_matching(context, scope, query, |_| true, is_dry_run, |_, _| count += 1).await?;
+    Ok(count)
 }
 
-/// Dismisses the reports by a person and about a person. That includes expired ones, which are still stored.
+/// Dismisses the reports by a person and about a person, and returns those that were open. Expired ones are still stored, and
+/// are dismissed too.
 pub(super) async fn dismiss_involving(
     context: &AdminContext,
     person: &BareJid,
     scope: Option<&str>,
-) -> OperationResult<u64> {
+) -> OperationResult<Vec<ReportEntry>> {
     let person = Some(person.as_str());
     let involves = |report: &UserReport| {
         [Some(report.reporter.as_str()), report.reported.split('/').next(), report.author.as_deref()]
             .contains(&person)
     };
     let query = |after: Option<&str>, limit| reports::page_query(None, after, limit, 0);
-    dismiss_matching(context, scope, query, involves, false).await
+    let mut open = Vec::new();
+    let on_match = |host: &EntityKey, report: UserReport| {
+        if !report.is_expired(AdminContext::now()) {
+            open.push(entry(host, report));
+        }
+    };
+    dismiss_matching(context, scope, query, involves, false, on_match).await?;
+    Ok(open)
 }
 
-/// Dismisses the reports of a list that `predicate` selects, and counts them. `query` reads a page of the list.
+/// Dismisses the reports of a list that `predicate` selects, and calls `on_match` with each and its host. `query` reads a page of the list.
 async fn dismiss_matching(
     context: &AdminContext,
     scope: Option<&str>,
     query: impl Fn(Option<&str>, u32) -> StoreQuery + Sync,
     predicate: impl Fn(&UserReport) -> bool + Sync,
     is_dry_run: bool,
-) -> OperationResult<u64> {
+    mut on_match: impl FnMut(&EntityKey, UserReport) + Send,
+) -> OperationResult<()> {
     let mut walk = EntityWalk::new(context, WalkTarget::Hosts, scope);
-    let mut count = 0;
     while let Some(hosts) = walk.next_page().await? {
         for host in context.filter_with_rows(hosts, &[query(None, 1)]).await? {
             let mut after = None;
             loop {
                 let page = query(after.as_deref(), REPORTS_PAGE_SIZE.into());
-                let (found, last) =
+                let (mut found, last) =
                     reports::parse_reports(&context.read_with_retry(&host, vec![page]).await?);
-                let ids: Vec<String> =
-                    found.iter().filter(|report| predicate(report)).map(UserReport::id).collect();
-                count += ids.len() as u64;
+                found.retain(&predicate);
+                let ids: Vec<String> = found.iter().map(UserReport::id).collect();
                 if !is_dry_run && !ids.is_empty() {
                     context.run_task::<u64>(&host, AdminCommand::Dismiss(ids)).await?;
+                }
+                for report in found {
+                    on_match(&host, report);
                 }
                 after = last;
                 if after.is_none() {
@@ -291,7 +315,7 @@ async fn dismiss_matching(
             }
         }
     }
-    Ok(count)
+    Ok(())
 }
 
 impl Operation for Dismiss {

@@ -81,7 +81,7 @@ impl SheetGroups {
         Ok(())
     }
 
-    /// The warnings about the groups that the cells mean, and about their sizes with the new members.
+    /// The warnings about the groups that the cells mean, and about what the new members mean for them.
     pub(super) async fn warnings(&self, context: &AdminContext) -> OperationResult<Vec<String>> {
         let mut warnings = Vec::new();
         for group in self.by_address.values() {
@@ -93,7 +93,7 @@ impl SheetGroups {
             if let Some(lookup) = self.by_domain.get(group.jid.domain()) {
                 plan.name_new_groups(&lookup.new_groups);
             }
-            warnings.extend(plan.size_warnings());
+            warnings.extend(plan.warnings(context).await?);
         }
         warnings.extend(self.by_domain.values().flat_map(|lookup| lookup.warnings.iter().cloned()));
         Ok(warnings)
@@ -134,7 +134,7 @@ impl SheetGroup {
         let members = self.members.clone();
         match context.group(&self.jid).await {
             Ok(stored) => {
-                let add = groups::Add { group, members, name: None };
+                let add = groups::Add { group, members, name: None, stop_on_warning: false };
                 let size = add.run(context, caller).await?;
                 Ok(size.members.saturating_sub(stored.head.listed_size()))
             }

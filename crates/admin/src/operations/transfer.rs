@@ -19,7 +19,8 @@ use stentor_transfer::{
 };
 use stentor_xmpp::BareJid;
 
-use crate::inputs::DomainInput;
+use super::person_export;
+use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::target::AuditedDomain;
 use crate::{
@@ -454,6 +455,10 @@ pub struct Export {
     /// The account or the domain that the command exports, if the audit log does not have this export yet
     #[arg(long)]
     pub begins: Option<String>,
+    /// In the export of one person: that person. A room or a node then gives only what the person has written
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<AccountJid>,
 }
 
 impl Operation for Export {
@@ -467,31 +472,43 @@ impl Operation for Export {
         self.begins.as_deref().map_or_else(|| OperationTarget::server().continued(true), audited_target)
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Value> {
         let (owner, cursor): (TransferOwner, ExportCursor) = read(&self.json)?;
         let key = entity(context, &owner)?;
-        if let Some(group) = group_jid(&owner) {
-            return Ok(json!(context.export_group(&group).await?));
-        }
-        if matches!(owner, TransferOwner::Account(_)) && cursor == ExportCursor::default() {
-            context.send_command(key.jid(), EntityCommand::Describe).await?;
-            // This stores which messages were delivered.
-            context.send_command(key.jid(), EntityCommand::Flush).await?;
-        }
-        let kinds = context.hosts().kinds;
-        let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
-        while page.pieces.is_empty()
-            && page.unreadable.is_empty()
-            && page.omitted.is_empty()
-            && let Some(cursor) = &page.next
-        {
-            let rows = context.administration.read(key.clone(), export_queries(kinds, &key, cursor)).await;
-            page = export_page(kinds, &key, cursor, &rows).ok_or_else(ControlError::failed)?;
-        }
+        let page = match (group_jid(&owner), &self.person) {
+            (Some(group), _) => context.export_group(&group).await?,
+            (None, Some(person)) => person_export::read_page(context, caller, person, &key, cursor).await?,
+            (None, None) => export_records(context, &key, cursor).await?,
+        };
         Ok(json!(page))
     }
 
     fn format_output(&self, page: &Value) -> Vec<String> {
         vec![page.to_string()]
     }
+}
+
+/// The next page of all that an account, a host, a room or a node has.
+pub(super) async fn export_records(
+    context: &AdminContext,
+    key: &EntityKey,
+    cursor: ExportCursor,
+) -> OperationResult<ExportPage> {
+    let is_account = matches!(key, EntityKey::User(jid) if jid.local().is_some());
+    if is_account && cursor == ExportCursor::default() {
+        context.send_command(key.jid(), EntityCommand::Describe).await?;
+        // This stores which messages were delivered.
+        context.send_command(key.jid(), EntityCommand::Flush).await?;
+    }
+    let kinds = context.hosts().kinds;
+    let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
+    while page.pieces.is_empty()
+        && page.unreadable.is_empty()
+        && page.omitted.is_empty()
+        && let Some(cursor) = &page.next
+    {
+        let rows = context.administration.read(key.clone(), export_queries(kinds, key, cursor)).await;
+        page = export_page(kinds, key, cursor, &rows).ok_or_else(ControlError::failed)?;
+    }
+    Ok(page)
 }

@@ -1,20 +1,17 @@
-//! `stentor user disable-many`, `enable-many` and `delete-many`, and the parts that all operations on a list of accounts share.
+//! `stentor user disable-many` and `delete-many`, and the parts that all operations on a list of accounts share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use clap::Args;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::protocol::accounts::EnableUnlessSuspended;
-use stentor_jobs::health::summarize_names;
-use stentor_xmpp::BareJid;
 
 use super::{owned_rooms, users};
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
-use crate::inputs::AccountJid;
-use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX, WALK_PAGE_SIZE};
+use crate::inputs::{AccountJid, DisableCause};
+use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX};
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, ControlErrorKind, Operation,
     OperationEffect, OperationMetadata, OperationResult, OperationTarget,
@@ -156,6 +153,10 @@ pub struct DisableMany {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
+    /// Why: the people have left, are suspended or are banned. A later disabling never lowers this [default: suspended with a reason, otherwise left]
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<DisableCause>,
     /// A reason to show in their apps
     #[arg(long)]
     pub reason: Option<String>,
@@ -184,10 +185,9 @@ impl Operation for DisableMany {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
-        let reason = self.reason;
-        batch
-            .step(|jid| users::Disable { jid, reason: reason.clone(), force: false }.run(context, caller))
-            .await?;
+        let disable =
+            |jid| users::Disable { jid, cause: self.cause, reason: self.reason.clone(), force: false };
+        batch.step(|jid| disable(jid).run(context, caller)).await?;
         batch.finish(Vec::new())
     }
 
@@ -197,85 +197,6 @@ impl Operation for DisableMany {
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         cli_session.call_and_print(&self)?.exit_status()
-    }
-}
-
-/// Enable several disabled accounts
-///
-/// An account that its login provider has disabled is skipped. Enable it by itself.
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct EnableMany {
-    /// The accounts
-    #[arg(required = true)]
-    pub accounts: Vec<AccountJid>,
-}
-
-impl Operation for EnableMany {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("user.enable-many", AdminRole::Moderate, OperationEffect::Changes)
-            .long_running()
-            .large_input();
-    type Output = AccountBatchReport;
-
-    fn target(&self) -> OperationTarget {
-        accounts_target(&self.accounts)
-    }
-
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
-        let mut batch = AccountBatch::new(caller, self.accounts)?;
-        let accounts: Vec<&BareJid> = batch.accounts.iter().map(|account| &account.0).collect();
-        let warnings = reason_warnings(context, &accounts).await?;
-        batch.step(|account| enable_unless_suspended(context, account)).await?;
-        batch.finish(warnings)
-    }
-
-    fn format_output(&self, report: &AccountBatchReport) -> Vec<String> {
-        report.lines("enabled")
-    }
-
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        cli_session.call_and_print(&self)?.exit_status()
-    }
-}
-
-/// A warning for each reason with which an operator has disabled some of these accounts. Among many leavers, a ban would
-/// otherwise be lifted unnoticed.
-pub(super) async fn reason_warnings(
-    context: &AdminContext,
-    accounts: &[&BareJid],
-) -> OperationResult<Vec<String>> {
-    let mut by_reason: BTreeMap<Box<str>, Vec<String>> = BTreeMap::new();
-    for batch in accounts.chunks(WALK_PAGE_SIZE) {
-        let records = try_join_all(batch.iter().map(|account| context.disabled_record(account))).await?;
-        for (account, record) in batch.iter().zip(records) {
-            if let Some(record) = record
-                && record.by.is_none()
-                && record.deletion.is_none()
-                && let Some(reason) = record.reason
-            {
-                by_reason.entry(reason).or_default().push(account.to_string());
-            }
-        }
-    }
-    let warning = |(reason, accounts): (Box<str>, Vec<String>)| {
-        format!("this enables who was disabled or banned for “{reason:.80}”: {}", summarize_names(&accounts))
-    };
-    Ok(by_reason.into_iter().map(warning).collect())
-}
-
-/// Enables an account as one of many. That never overrules a login provider, which may have given the name to another person.
-pub(super) async fn enable_unless_suspended(
-    context: &AdminContext,
-    account: AccountJid,
-) -> OperationResult<()> {
-    match context.send_request(&account, EnableUnlessSuspended {}).await {
-        Err(error) if error.kind == ControlErrorKind::Forbidden => Err(ControlError {
-            message: "its login provider has disabled it; an administrator can enable it by itself"
-                .to_owned(),
-            ..error
-        }),
-        result => result,
     }
 }
 

@@ -1,30 +1,19 @@
 //! `user.export`: one person's data as a document of XEP-0227, for the API and for pages.
 
-use crate::item_pages::ItemPages;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use stentor_engine::{EntityKey, QueryResult};
-use stentor_entity_core::delivery::entry::LogEntry;
-use stentor_entity_core::node_model::address::node_name;
-use stentor_entity_core::transfer::stanza_text;
-use stentor_entity_core::{ArchiveIds, protocol};
 use stentor_import::{ImportSpool, write_personal_export};
-use stentor_transfer::{
-    ExportCursor, ExportPage, NOT_EXPORTED, TransferMessage, TransferOwner, TransferRecord,
-};
-use stentor_xmpp::BareJid;
+use stentor_transfer::{NOT_EXPORTED, TransferOwner, TransferRecord};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use super::authored_messages::{for_each_message, written_in};
-use super::transfer;
+use super::person_export::{self, PersonExport};
 use crate::inputs::AccountJid;
 use crate::limits::{CONCURRENT_EXPORTS_MAX, EXPORT_BYTES_MAX};
 use crate::{
-    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
 static EXPORT_PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_EXPORTS_MAX);
@@ -61,37 +50,21 @@ impl Operation for Export {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountExport> {
         let busy = |_| ControlError::too_many_requests("too many exports are in progress; try again later");
         let _permit = EXPORT_PERMITS.try_acquire().map_err(busy)?;
-        // People get their own messages from all rooms. An administrator gets those in the rooms of their domain.
-        let is_owner = matches!(caller.identity, CallerIdentity::Owner(_));
-        let scope = if is_owner { None } else { context.scope(None, caller)? };
-        let owner = TransferOwner::Account(self.jid.to_string());
         let mut size = ExportSize::default();
         let mut spool = run_blocking(ImportSpool::new).await?;
-        let mut next = Some(ExportCursor::default());
         let mut unreadable = 0;
-        while let Some(cursor) = next {
-            let request = transfer::Export { json: json!((&owner, cursor)).to_string(), begins: None };
-            let page = request.run(context, caller).await?;
-            size.add(page.to_string().len())?;
-            let mut page: ExportPage = serde_json::from_value(page).map_err(ControlError::unexpected)?;
-            next = page.next;
+        let mut export = PersonExport::new(&self.jid);
+        while let Some(request) = export.next_request() {
+            let output = request.run(context, caller).await?;
+            size.add(output.to_string().len())?;
+            let (owner, mut page) = export.advance(output)?;
             unreadable += page.unreadable.len();
             page.pieces.retain(|(_, piece)| !is_secret(piece));
-            spool = add_records(spool, owner.clone(), page.pieces).await?;
+            spool = add_records(spool, owner, page.pieces).await?;
         }
+        let scope = person_export::scope(context, caller)?;
         let predecessor = context.administration.removed_until(self.jid.0.clone()).await;
-        for entity in written_in(context, caller, scope.as_deref(), &self.jid).await? {
-            let address = entity.jid();
-            let (owner, records) = if let EntityKey::Node(_) = entity {
-                let name = node_name(address).unwrap_or_default().into();
-                let items = node_items(context, &entity, &self.jid, predecessor, &mut size).await?;
-                (TransferOwner::Node { service: address.domain().to_owned(), name }, items)
-            } else {
-                let messages = room_messages(context, &entity, &self.jid, predecessor, &mut size).await?;
-                (TransferOwner::Room(address.to_string()), messages)
-            };
-            spool = add_records(spool, owner, records).await?;
-        }
+        let owner = TransferOwner::Account(self.jid.to_string());
         let mut xml = Vec::new();
         let xml = run_blocking(move || {
             write_personal_export(&spool, &owner, &mut xml, "the export".as_ref()).map(|()| xml)
@@ -122,65 +95,10 @@ impl ExportSize {
             return Ok(());
         }
         Err(ControlError::refused(format!(
-            "the account has more than {} MiB of data; `stentor export` on the server has no size limit, and \
-             exports the account or its whole domain with the rooms",
+            "the account has more than {} MiB of data; `stentor export` on the server has no size limit",
             EXPORT_BYTES_MAX >> 20
         )))
     }
-}
-
-/// The account's messages in a room, each with its position. Those up to the time `predecessor` are from an earlier
-/// account with its name.
-async fn room_messages(
-    context: &AdminContext,
-    room: &EntityKey,
-    account: &BareJid,
-    predecessor: Option<u64>,
-    size: &mut ExportSize,
-) -> OperationResult<Vec<(u64, TransferRecord)>> {
-    let results = context.read_with_retry(room, vec![ArchiveIds::query(room)]).await?;
-    let [QueryResult::Record(key)] = &results[..] else { return Err(ControlError::failed()) };
-    let ids = ArchiveIds::from_record(key.as_ref());
-    let mut messages = Vec::new();
-    for_each_message(context, room, account, |row, LogEntry { at, is_archived, mut stanza, .. }| {
-        if Some(at) <= predecessor {
-            return Ok(());
-        }
-        // This fails only for a request.
-        let _ = protocol::strip(&mut stanza);
-        let message = TransferMessage {
-            id: Some(ids.id_for(row)),
-            at,
-            xml: stanza_text(&stanza),
-            is_archived,
-            ..TransferMessage::default()
-        };
-        messages.push((row.id.0, TransferRecord::Message(message)));
-        size.add(row.value.len())
-    })
-    .await?;
-    Ok(messages)
-}
-
-/// The account's items in a node, each with its position. `predecessor` is as for [`room_messages`].
-async fn node_items(
-    context: &AdminContext,
-    node: &EntityKey,
-    account: &BareJid,
-    predecessor: Option<u64>,
-    size: &mut ExportSize,
-) -> OperationResult<Vec<(u64, TransferRecord)>> {
-    let mut own = Vec::new();
-    let mut pages = ItemPages::new(context, node);
-    while let Some(items) = pages.next_page().await? {
-        for (id, item) in items {
-            if item.by.as_deref() == Some(account.as_str()) && Some(item.at) > predecessor {
-                size.add(id.len() + item.xml.len())?;
-                own.push(item.export(String::new(), id));
-            }
-        }
-    }
-    Ok(own)
 }
 
 async fn add_records(

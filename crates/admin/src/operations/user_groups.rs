@@ -11,7 +11,8 @@ use stentor_entity_core::protocol::accounts::ListAccountGroups;
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, check_warnings, ids};
+use super::consequences::check_warnings;
+use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, ids};
 use crate::audit::list_addresses;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, GroupJid};

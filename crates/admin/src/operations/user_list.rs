@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 use stentor_auth::{HashAlgorithm, KnownClient};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
-use stentor_entity_core::protocol::accounts::{AccountState, GetAccountState};
 use stentor_runtime::RuntimeHandle;
 use stentor_store::RowOwner;
 use stentor_xmpp::BareJid;
 
 use super::devices::age;
+use super::invited_people::{self, InvitedPerson};
 use super::sessions::{self, SessionEntry, format_sessions};
 use super::user_selection::{AccountFilter, check_search_text, matching_members, search_target};
 use super::user_trash::DeletedAccount;
 use crate::cli::{CliError, CliSession, duration, table};
-use crate::inputs::{AccountJid, DomainInput, GroupJid};
+use crate::inputs::{AccountJid, DisableCause, DomainInput, GroupJid};
 use crate::limits::SEARCH_RESULTS_MAX;
 use crate::name_index::NameMatches;
 use crate::range::AddressRange;
@@ -66,6 +66,9 @@ pub struct UserEntry {
     /// True if the account is disabled.
     #[serde(default)]
     pub is_disabled: bool,
+    /// Why the account is disabled. Omitted if it is not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<DisabledEntry>,
     /// Seconds since the last login or logout. Zero while the account has a session. `null` if unknown.
     #[serde(default)]
     pub seen_seconds: Option<u64>,
@@ -106,8 +109,7 @@ impl Operation for List {
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {
-        let rows: Vec<_> = page.entries.iter().map(user_row).collect();
-        table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &rows)
+        user_table(&["ACCOUNT", "SESSIONS", "STATE", "LAST SEEN"], &page.entries, user_row)
     }
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
@@ -172,7 +174,8 @@ async fn entry(
             "the store could not read {jid}; see the server's log for the reason"
         )));
     };
-    if disabled.as_ref().is_some_and(|record| DisabledRecord::recover(&record.value).deletion.is_some()) {
+    let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
+    if disabled.as_ref().is_some_and(|record| record.deletion.is_some()) {
         return Ok(None);
     }
     let last = last.as_ref().and_then(|last| serde_json::from_slice::<serde_json::Value>(&last.value).ok());
@@ -188,6 +191,7 @@ async fn entry(
         sessions,
         is_sessions_unknown,
         is_disabled: disabled.is_some(),
+        disabled: disabled.map(DisabledEntry::from),
         seen_seconds,
     }))
 }
@@ -201,6 +205,20 @@ fn user_row(user: &UserEntry) -> Vec<String> {
     };
     let sessions = if user.is_sessions_unknown { "?".to_owned() } else { user.sessions.to_string() };
     vec![user.jid.clone(), sessions, state.to_owned(), seen]
+}
+
+/// The table of these accounts. If one is suspended or banned, a last column says why each is disabled.
+fn user_table(columns: &[&str], users: &[UserEntry], row: fn(&UserEntry) -> Vec<String>) -> Vec<String> {
+    let mut columns = columns.to_vec();
+    let mut rows: Vec<_> = users.iter().map(row).collect();
+    let causes: Vec<Option<DisableCause>> = users.iter().map(|user| user.disabled.as_ref()?.cause).collect();
+    if causes.iter().any(|cause| *cause > Some(DisableCause::Left)) {
+        columns.push("CAUSE");
+        for (row, cause) in rows.iter_mut().zip(causes) {
+            row.push(cause.map_or_else(|| "-".to_owned(), |cause| cause.to_string()));
+        }
+    }
+    table(&columns, &rows)
 }
 
 /// Find accounts by any part of a name or address
@@ -220,6 +238,10 @@ pub struct Search {
     /// With a group: the last address of the previous page
     #[arg(skip)]
     pub after: Option<AccountJid>,
+    /// Also find the people who are only invited. That reads all invitations. The text output always has them
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub invited: bool,
 }
 
 /// The accounts that a search has found.
@@ -234,6 +256,9 @@ pub struct UserMatches {
     /// True if a further page follows. Only a search in a group has pages.
     #[serde(default)]
     pub has_more: bool,
+    /// With `invited`: at most 50 people who match, and have no account yet. Only the first page has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub invited: Vec<InvitedPerson>,
 }
 
 impl Search {
@@ -248,7 +273,7 @@ impl Search {
         let members = matching_members(context, group, host, filter, after, SEARCH_RESULTS_MAX).await?;
         let is_truncated = members.len() > SEARCH_RESULTS_MAX;
         let mut accounts = Vec::new();
-        for account in members.into_iter().take(SEARCH_RESULTS_MAX) {
+        for account in members.into_iter().take(SEARCH_RESULTS_MAX).map(|member| member.jid) {
             let name = context.profile_summary(&account).await?.and_then(|profile| profile.name());
             accounts.push((account, name));
         }
@@ -280,7 +305,15 @@ impl Operation for Search {
         for entry in &mut entries {
             entry.name = names.remove(&entry.jid).flatten();
         }
-        Ok(UserMatches { entries, is_truncated, is_indexing, has_more: is_truncated && self.group.is_some() })
+        let has_more = is_truncated && self.group.is_some();
+        let mut invited = Vec::new();
+        if self.invited && self.after.is_none() {
+            invited =
+                invited_people::search(context, host.as_deref(), self.group.as_deref(), &self.text).await?;
+        }
+        let is_truncated = is_truncated || invited.len() > SEARCH_RESULTS_MAX;
+        invited.truncate(SEARCH_RESULTS_MAX);
+        Ok(UserMatches { entries, is_truncated, is_indexing, has_more, invited })
     }
 
     fn format_output(&self, matches: &UserMatches) -> Vec<String> {
@@ -289,8 +322,9 @@ impl Operation for Search {
             row.insert(1, user.name.clone().unwrap_or_else(|| "-".to_owned()));
             row
         };
-        let rows: Vec<_> = matches.entries.iter().map(named_row).collect();
-        let mut lines = table(&["ACCOUNT", "NAME", "SESSIONS", "STATE", "LAST SEEN"], &rows);
+        let mut lines =
+            user_table(&["ACCOUNT", "NAME", "SESSIONS", "STATE", "LAST SEEN"], &matches.entries, named_row);
+        lines.extend(invited_people::lines(&matches.invited));
         if matches.is_truncated {
             lines.push("further accounts may match; search for a longer text".to_owned());
         }
@@ -298,6 +332,10 @@ impl Operation for Search {
             lines.push("the index is still being built, so accounts may be missing".to_owned());
         }
         lines
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        invited_people::call_and_print(cli_session, self, |search| &mut search.invited)
     }
 }
 
@@ -335,8 +373,21 @@ pub struct UserDetails {
 pub struct DisabledEntry {
     /// The seconds since it was disabled.
     pub age_seconds: u64,
+    /// Whether the person has left, is suspended or is banned. A server of 0.4.0 omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<DisableCause>,
     /// The reason, if one was given.
     pub reason: Option<String>,
+}
+
+impl From<DisabledRecord> for DisabledEntry {
+    fn from(record: DisabledRecord) -> Self {
+        Self {
+            age_seconds: age(record.since),
+            cause: Some(record.cause().into()),
+            reason: record.reason.map(Into::into),
+        }
+    }
 }
 
 impl Operation for Show {
@@ -350,8 +401,9 @@ impl Operation for Show {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<UserDetails> {
         let jid = self.jid.0;
+        let reply = context.send_command(&jid, EntityCommand::Describe).await;
         let CommandReply::Account { contacts, waiting } =
-            context.send_command(&jid, EntityCommand::Describe).await?
+            invited_people::explain_missing(context, &jid, reply).await?
         else {
             return Err(ControlError::not_found(format!(
                 "there is no account {jid}; `stentor user list` shows the accounts"
@@ -359,9 +411,9 @@ impl Operation for Show {
         };
         let sessions =
             sessions::account_sessions(context, &jid).await?.iter().map(SessionEntry::from_info).collect();
-        let disabled = disabled(context, &jid).await?;
-        let deleted =
-            context.pending_deletion(&jid).await?.map(|deletion| DeletedAccount::new(&jid, deletion));
+        let disabled = context.disabled_record(&jid).await?;
+        let deletion = disabled.as_ref().and_then(|record| record.deletion);
+        let deleted = deletion.map(|deletion| DeletedAccount::new(&jid, deletion));
         let credential =
             context.services.credentials.credential(&jid).await.map_err(ControlError::unexpected)?;
         let mechanisms = match context.providers.for_domain(jid.domain()) {
@@ -370,7 +422,7 @@ impl Operation for Show {
         };
         Ok(UserDetails {
             jid: jid.to_string(),
-            disabled,
+            disabled: disabled.map(DisabledEntry::from),
             deleted,
             mechanisms,
             contacts,
@@ -390,6 +442,7 @@ impl Operation for Show {
         if let Some(disabled) = &user.disabled {
             let why = disabled.reason.iter().map(|reason| format!(": {reason}")).collect::<String>();
             lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
+            lines.extend(disabled.cause.map(|cause| format!("cause:             {cause}")));
         }
         if let Some(deleted) = &user.deleted {
             lines.push(format!(
@@ -416,10 +469,4 @@ pub(super) fn mechanisms(credential: &stentor_auth::Credential) -> Vec<String> {
         .filter(|(hash, _)| credential.has_keys(*hash))
         .map(|(_, name)| name.to_owned())
         .collect()
-}
-
-/// `None` if the account is not disabled.
-async fn disabled(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<DisabledEntry>> {
-    let AccountState { disabled, reason } = context.send_request(jid, GetAccountState {}).await?;
-    Ok(disabled.map(|since| DisabledEntry { age_seconds: age(since), reason: reason.map(Into::into) }))
 }

@@ -2,14 +2,19 @@
 //!
 //! It reads the accounts themselves. The index of names can lag behind, and its results are cut.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_entity_core::account_model::DisabledRecord;
 use stentor_entity_core::groups::MemberState;
 use stentor_xmpp::{BareJid, is_guest};
 
-use crate::inputs::{DomainInput, GroupJid};
+use super::bulk::exists;
+use super::user_list::DisabledEntry;
+use crate::inputs::{AccountJid, DomainInput, GroupJid};
 use crate::limits::{SEARCH_CHARS_MAX, SELECTED_ACCOUNTS_MAX, WALK_PAGE_SIZE};
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{
@@ -34,6 +39,10 @@ pub struct Select {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
+    /// Select only among these accounts
+    #[arg(skip)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub among: Vec<AccountJid>,
 }
 
 /// The accounts that were selected.
@@ -41,18 +50,37 @@ pub struct Select {
 pub struct AccountSelection {
     /// All their addresses.
     pub accounts: Vec<String>,
+    /// Why each of the disabled ones is disabled, by its address.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disabled: BTreeMap<String, DisabledEntry>,
+}
+
+/// An account that a filter has passed, and its record if it is disabled.
+pub(super) struct SelectedAccount {
+    pub(super) jid: BareJid,
+    disabled: Option<DisabledRecord>,
 }
 
 impl Operation for Select {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("user.select", AdminRole::Moderate, OperationEffect::Reads).long_running();
+        OperationMetadata::new("user.select", AdminRole::Moderate, OperationEffect::Reads)
+            .long_running()
+            .large_input();
     type Output = AccountSelection;
 
     fn target(&self) -> OperationTarget {
-        search_target(self.host.as_ref(), self.group.as_ref())
+        let domains: BTreeSet<&str> = self.among.iter().map(|account| account.domain()).collect();
+        domains
+            .into_iter()
+            .fold(search_target(self.host.as_ref(), self.group.as_ref()), OperationTarget::with_domain)
     }
 
     fn validate(&self) -> OperationResult<()> {
+        if !self.among.is_empty() && (self.group.is_some() || self.host.is_some()) {
+            return Err(ControlError::bad_request(
+                "select among accounts, or by a group or a domain, but not both",
+            ));
+        }
         check_search_text(self.search.as_deref().unwrap_or_default())
     }
 
@@ -66,9 +94,14 @@ impl Operation for Select {
             Some(group) => {
                 matching_members(context, group, host.as_deref(), filter, None, SELECTED_ACCOUNTS_MAX).await?
             }
-            None => matching_accounts(context, host.as_deref(), filter).await?,
+            None if self.among.is_empty() => matching_accounts(context, host.as_deref(), filter).await?,
+            None => matching_listed(context, &self.among, filter).await?,
         };
-        Ok(AccountSelection { accounts: selected.iter().map(BareJid::to_string).collect() })
+        let accounts = selected.iter().map(|account| account.jid.to_string()).collect();
+        let disabled = selected
+            .into_iter()
+            .filter_map(|account| Some((account.jid.to_string(), account.disabled?.into())));
+        Ok(AccountSelection { accounts, disabled: disabled.collect() })
     }
 
     fn format_output(&self, selection: &AccountSelection) -> Vec<String> {
@@ -101,7 +134,7 @@ pub(super) async fn matching_members(
     filter: AccountFilter<'_>,
     after: Option<&BareJid>,
     limit: usize,
-) -> OperationResult<Vec<BareJid>> {
+) -> OperationResult<Vec<SelectedAccount>> {
     if let Some(host) = host.filter(|host| *host != group.domain()) {
         return Err(ControlError::refused(format!("{group} is not a group of {host}")));
     }
@@ -123,7 +156,7 @@ async fn matching_accounts(
     context: &AdminContext,
     host: Option<&str>,
     filter: AccountFilter<'_>,
-) -> OperationResult<Vec<BareJid>> {
+) -> OperationResult<Vec<SelectedAccount>> {
     let mut walk = EntityWalk::new(context, WalkTarget::Accounts, host);
     let mut found = Vec::new();
     while let Some(page) = walk.next_page().await? {
@@ -138,18 +171,28 @@ async fn matching_accounts(
     Ok(found)
 }
 
+async fn matching_listed(
+    context: &AdminContext,
+    accounts: &[AccountJid],
+    filter: AccountFilter<'_>,
+) -> OperationResult<Vec<SelectedAccount>> {
+    let mut found = Vec::new();
+    for batch in accounts.chunks(WALK_PAGE_SIZE) {
+        let existing = try_join_all(batch.iter().map(|account| exists(context, account))).await?;
+        let existing = batch.iter().zip(existing).filter(|(_, exists)| *exists);
+        let existing: Vec<BareJid> = existing.map(|(account, _)| account.0.clone()).collect();
+        found.extend(matching(context, &existing, filter).await?);
+    }
+    Ok(found)
+}
+
 async fn matching(
     context: &AdminContext,
     accounts: &[BareJid],
     filter: AccountFilter<'_>,
-) -> OperationResult<Vec<BareJid>> {
-    let verdicts = try_join_all(accounts.iter().map(|account| filter.is_match(context, account))).await?;
-    Ok(accounts
-        .iter()
-        .zip(verdicts)
-        .filter(|(_, is_match)| *is_match)
-        .map(|(account, _)| account.clone())
-        .collect())
+) -> OperationResult<Vec<SelectedAccount>> {
+    let selected = try_join_all(accounts.iter().map(|account| filter.select(context, account))).await?;
+    Ok(selected.into_iter().flatten().collect())
 }
 
 /// The accounts that a selection has. Those of guests and the deleted ones are never among them.
@@ -161,14 +204,20 @@ pub(super) struct AccountFilter<'a> {
 }
 
 impl AccountFilter<'_> {
-    async fn is_match(self, context: &AdminContext, account: &BareJid) -> OperationResult<bool> {
+    async fn select(
+        self,
+        context: &AdminContext,
+        account: &BareJid,
+    ) -> OperationResult<Option<SelectedAccount>> {
         if is_guest(account) || !self.text.is_empty() && !context.is_found_by(account, self.text).await? {
-            return Ok(false);
+            return Ok(None);
         }
-        Ok(match MemberState::of_account(context.disabled_record(account).await?.as_ref()) {
+        let disabled = context.disabled_record(account).await?;
+        let is_match = match MemberState::of_account(disabled.as_ref()) {
             MemberState::Active => !self.is_only_disabled,
             MemberState::Disabled => true,
             MemberState::Deleted => false,
-        })
+        };
+        Ok(is_match.then(|| SelectedAccount { jid: account.clone(), disabled }))
     }
 }

@@ -12,9 +12,9 @@ use stentor_runtime::PasswordOrigin;
 use stentor_runtime::limits::COMMAND_TIMEOUT;
 use stentor_xmpp::BareJid;
 
-use super::{erasure, owned_rooms};
+use super::{erasure, invited_people, owned_rooms};
 use crate::cli::{CliError, CliSession};
-use crate::inputs::{AccountJid, PasswordInput};
+use crate::inputs::{AccountJid, DisableCause, PasswordInput};
 use crate::last_administrator::AffectedAccounts;
 use crate::requests::check_reply;
 use crate::{
@@ -158,6 +158,10 @@ pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> Ope
 pub struct Disable {
     /// The account's address
     pub jid: AccountJid,
+    /// Why: the person has left, is suspended or is banned. A later disabling never lowers this [default: suspended with a reason, otherwise left]
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<DisableCause>,
     /// A reason to show in the account's clients
     #[arg(long)]
     pub reason: Option<String>,
@@ -180,49 +184,13 @@ impl Operation for Disable {
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), self.force)
             .await?;
-        context.send_request(&self.jid, accounts::DisableAccount { reason: self.reason }).await?;
+        let request = accounts::DisableAccount { reason: self.reason, cause: self.cause.map(Into::into) };
+        context.send_request(&self.jid, request).await?;
         Done::OK
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
         vec!["the account is disabled".to_owned()]
-    }
-}
-
-/// Enable a disabled account again
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Enable {
-    /// The account's address
-    pub jid: AccountJid,
-}
-
-impl Operation for Enable {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("user.enable", AdminRole::Moderate, OperationEffect::Changes);
-    type Output = Done;
-
-    fn target(&self) -> OperationTarget {
-        OperationTarget::account(&self.jid)
-    }
-
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
-        // If the provider has given the name to another person, this hands the account over with its data.
-        if context.providers.external_state(&self.jid).await?.is_some_and(|state| state.suspension.is_some())
-        {
-            caller.require_administrator("enabling an account that its login provider has disabled")?;
-        }
-        // The provider can disable the account after that check, so the account repeats it.
-        if caller.role < AdminRole::Administer {
-            context.send_request(&self.jid, accounts::EnableUnlessSuspended {}).await?;
-        } else {
-            context.send_request(&self.jid, accounts::EnableAccount {}).await?;
-        }
-        Done::OK
-    }
-
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the account is enabled".to_owned()]
     }
 }
 
@@ -241,13 +209,17 @@ pub struct Remove {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub room_messages: bool,
     /// Also erase the person from rooms, other people's chats and contacts, PubSub nodes, reports and files. This can be
-    /// repeated, and works for an account that is already deleted
+    /// repeated, and works for an account that is already deleted and for somebody who is only invited
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub everywhere: bool,
 }
 
 impl Remove {
+    // The words for its options in the audit log, from which a deletion is repeated after a restore.
+    pub(crate) const EVERYWHERE_DETAIL: &str = "everywhere";
+    pub(crate) const ROOM_MESSAGES_DETAIL: &str = "room messages";
+
     /// The removal of an account, which leaves what others have of it.
     pub fn account(jid: AccountJid) -> Self {
         Self { jid, force: false, room_messages: false, everywhere: false }
@@ -297,8 +269,8 @@ impl Operation for Remove {
 
     fn target(&self) -> OperationTarget {
         let detail = match (self.everywhere, self.room_messages) {
-            (true, _) => Some("everywhere".to_owned()),
-            (false, true) => Some("room messages".to_owned()),
+            (true, _) => Some(Self::EVERYWHERE_DETAIL.to_owned()),
+            (false, true) => Some(Self::ROOM_MESSAGES_DETAIL.to_owned()),
             (false, false) => None,
         };
         OperationTarget::account(&self.jid).detail(detail)
@@ -312,7 +284,8 @@ impl Operation for Remove {
             return Err(ControlError::forbidden(refusal));
         }
         if !self.everywhere {
-            return self.remove_account(context, caller).await;
+            return invited_people::explain_missing(context, jid, self.remove_account(context, caller).await)
+                .await;
         }
         erasure::check_erasable(context, jid)?;
         let removal = match self.remove_account(context, caller).await {
@@ -323,8 +296,17 @@ impl Operation for Remove {
         erasure::wait_for_outbox(context, jid).await?;
         let was_removed = stentor_xmpp::is_guest(jid)
             || context.administration.removed_until(jid.0.clone()).await.is_some();
-        let done = if was_removed { removal.or(Done::OK)? } else { removal? };
-        erasure::erase_everywhere(context, caller, jid).await?;
+        let mut done = match removal {
+            Ok(done) => done,
+            Err(error) => {
+                let warnings = Vec::from_iter(invited_people::erase(context, jid).await?);
+                if !was_removed {
+                    return if warnings.is_empty() { Err(error) } else { Ok(Done { done: true, warnings }) };
+                }
+                Done { done: true, warnings }
+            }
+        };
+        done.warnings.extend(erasure::erase_everywhere(context, caller, jid).await?);
         Ok(done)
     }
 

@@ -13,7 +13,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use askama::Template;
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::limits::OWNER_LOGIN_TTL;
-use stentor_admin::{AdminContext, ControlError, ControlErrorKind, OperationResult};
+use stentor_admin::{AdminContext, ControlError, ControlErrorKind, OperationResult, OwnerLoginOutcome};
 use stentor_http::{ExtraRoutes, PageLanguage, PageLayout, PublicSite};
 
 use crate::guard::{cookie, cross_site_error, read_form};
@@ -105,14 +105,16 @@ async fn log_in(
     address: &str,
     password: &str,
 ) -> OperationResult<HttpResponse> {
+    let mut problem = "account-wrong";
     if let Some(jid) = AccountJid::from_typed(address, page_layout.domain().as_deref().unwrap_or_default()) {
         match context.log_in_owner(peer, &jid, password).await {
-            Ok(Some(secret)) => return Ok(with_login(redirect("./"), &secret)),
-            Ok(None) => {}
+            Ok(OwnerLoginOutcome::Admitted(secret)) => return Ok(with_login(redirect("./"), &secret)),
+            Ok(OwnerLoginOutcome::Disabled) => problem = "account-disabled",
+            Ok(OwnerLoginOutcome::Refused) => {}
             Err(error) => return script_refusal(page_layout, error, address),
         }
     }
-    Ok(login_form(page_layout, StatusCode::FORBIDDEN, page_layout.language.text("account-wrong"), address))
+    Ok(login_form(page_layout, StatusCode::FORBIDDEN, page_layout.language.text(problem), address))
 }
 
 /// Renders the login form with the text of the script that has refused a login. Passes any other error on.

@@ -113,8 +113,13 @@ impl<'a> AccountOwnerRequest<'a> {
         if !self.context.can_users_invite(self.jid.domain()) || self.context.is_restricted(&self.jid).await? {
             return Ok(None);
         }
-        let input =
-            invitation_list::List { host: None, contact: Some(self.jid.clone()), after: None, limit: None };
+        let input = invitation_list::List {
+            host: None,
+            contact: Some(self.jid.clone()),
+            expired: false,
+            after: None,
+            limit: None,
+        };
         let open = self.call(input).await?;
         Ok(Some(open.entries.len()))
     }
@@ -201,6 +206,7 @@ impl<'a> AccountOwnerRequest<'a> {
                     groups: Vec::new(),
                     days: invitations::DEFAULT_DAYS,
                     note: None,
+                    renew: false,
                 };
                 let InvitationDetails { url, uri, .. } = self.call(input).await?;
                 return self.page(StatusCode::OK, AccountNotice::Link(url.unwrap_or(uri))).await.map(Ok);

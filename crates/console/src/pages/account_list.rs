@@ -3,10 +3,12 @@
 use askama::Template;
 use stentor_admin::operations::group_list::GroupEntry;
 use stentor_admin::operations::user_list::{self, UserEntry};
-use stentor_admin::operations::{group_moves, groups, user_batches, user_selection, user_trash};
+use stentor_admin::operations::user_selection::AccountSelection;
+use stentor_admin::operations::{enabling, group_moves, groups, user_batches, user_selection, user_trash};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::accounts::{link, state};
+use super::joining::invited_table;
 use crate::humanize::{ago, number};
 use crate::inputs::first_group_entries;
 use crate::limits::PAGE_ROWS;
@@ -93,10 +95,16 @@ async fn results(
     };
     let searches_names = !text.is_empty() && request.is_available(&user_list::Search::METADATA);
     let (entries, has_more) = if searches_names || !group.is_empty() {
-        let input =
-            user_list::Search { text: text.to_owned(), host, group: parse_optional("group", group)?, after };
+        let group = parse_optional("group", group)?;
+        let input = user_list::Search { text: text.to_owned(), host, group, after, invited: true };
         let matches = request.call(&input).await?;
+        if !matches.invited.is_empty() {
+            table.following = Some(Box::new(invited_table(request, &matches.invited)));
+        }
         table.empty = match text {
+            _ if !matches.invited.is_empty() => {
+                "No account matches yet. These people are invited.".to_owned()
+            }
             "" => "The group has no members.".to_owned(),
             _ => format!("No name or address contains “{text}”."),
         };
@@ -143,8 +151,9 @@ async fn disabled_accounts(
         group: parse_optional("group", group)?,
         host: parse_optional("host", host)?,
         disabled: true,
+        among: Vec::new(),
     };
-    let accounts = request.call(&input).await?.accounts;
+    let AccountSelection { accounts, disabled } = request.call(&input).await?;
     let mut table = TableCard {
         is_result: true,
         selection: selection_bar(request, "Select all that match"),
@@ -152,7 +161,7 @@ async fn disabled_accounts(
     };
     let (shown, pages) = request.page_of(&accounts, String::as_str);
     for jid in shown {
-        table.add(vec![link(jid), state(true, false)], []);
+        table.add(vec![link(jid), state(disabled.get(jid), false)], []);
     }
     table.pages = pages;
     with_people(request, table).await
@@ -163,7 +172,7 @@ fn cells(user: &UserEntry) -> Vec<TableCell> {
     let seen = user.seen_seconds.map_or("never".to_owned(), ago);
     vec![
         link(&user.jid),
-        state(user.is_disabled, user.sessions > 0),
+        state(user.disabled.as_ref(), user.sessions > 0),
         TableCell::text(sessions),
         TableCell::text(seen),
     ]
@@ -187,7 +196,7 @@ fn selection_bar(request: &ConsoleRequest, all_label: &str) -> Option<SelectionB
         ("Add to a group", &groups::Add::METADATA),
         ("Move to another group", &group_moves::Move::METADATA),
         ("Disable", &user_batches::DisableMany::METADATA),
-        ("Enable", &user_batches::EnableMany::METADATA),
+        ("Enable", &enabling::EnableMany::METADATA),
         ("Delete", delete),
     ];
     SelectionBar::new(request, all_label.to_owned(), &operations)

@@ -1,14 +1,14 @@
 //! The list of accounts, and one account with its sessions, devices, groups and rooms.
 
-use stentor_admin::inputs::AccountJid;
+use stentor_admin::inputs::{AccountJid, DisableCause};
 use stentor_admin::operations::contacts::{self, AddressEntry};
-use stentor_admin::operations::user_list::{self, UserDetails};
+use stentor_admin::operations::user_list::{self, DisabledEntry, UserDetails};
 use stentor_admin::operations::user_trash::{self, DeletedAccount};
 use stentor_admin::operations::{
     administrators, archives, ban, devices, files, invitations, memberships, nodes, password_reset, profiles,
     push, sessions, sheet, trace, user_export, users,
 };
-use stentor_admin::operations::{group_moves, user_groups, user_onboarding};
+use stentor_admin::operations::{enabling, group_moves, user_groups, user_onboarding};
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
 use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, rooms};
@@ -62,12 +62,23 @@ async fn export_address(request: &ConsoleRequest, host: &str) -> String {
     }
 }
 
-pub(super) fn state(is_disabled: bool, is_online: bool) -> TableCell {
-    match (is_disabled, is_online) {
-        (true, _) => TableCell::badge("Disabled", StatusTone::Bad),
-        (false, true) => TableCell::badge("Online", StatusTone::Good),
-        (false, false) => TableCell::badge("Offline", StatusTone::Plain),
+pub(super) fn state(disabled: Option<&DisabledEntry>, is_online: bool) -> TableCell {
+    match (disabled, is_online) {
+        (Some(disabled), _) => disabled_cell(disabled),
+        (None, true) => TableCell::badge("Online", StatusTone::Good),
+        (None, false) => TableCell::badge("Offline", StatusTone::Plain),
     }
+}
+
+/// The badge of a disabled account, with the reason below it.
+pub(crate) fn disabled_cell(disabled: &DisabledEntry) -> TableCell {
+    let (text, tone) = match disabled.cause {
+        Some(DisableCause::Banned) => ("Disabled: banned", StatusTone::Bad),
+        Some(DisableCause::Suspended) => ("Disabled: suspended", StatusTone::Bad),
+        Some(DisableCause::Left) => ("Disabled: has left", StatusTone::Warn),
+        None => ("Disabled", StatusTone::Bad),
+    };
+    TableCell::badge(text, tone).with_note(disabled.reason.clone().unwrap_or_default())
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> OperationResult<ConsolePage> {
@@ -154,7 +165,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
 fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetails, may_change: bool) {
     let jid = user.jid.as_str();
     let is_disabled = user.disabled.is_some();
-    page.state = Some(state(is_disabled, !user.sessions.is_empty()));
+    page.state = Some(state(user.disabled.as_ref(), !user.sessions.is_empty()).with_note(""));
     if let Some(disabled) = &user.disabled {
         let reason = disabled
             .reason
@@ -176,7 +187,7 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
         None
     };
     let switch = if is_disabled {
-        action("Enable", &users::Enable::METADATA)
+        action("Enable", &enabling::Enable::METADATA)
     } else {
         action("Disable", &users::Disable::METADATA)
     };

@@ -4,6 +4,7 @@ use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry, Grou
 use stentor_admin::operations::{announce, group_batches, groups, invitations};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
+use super::joining::invited_table;
 use super::{GROUPS, ROOMS, accounts};
 use crate::group_forms::{self, GroupTask, TASK_FIELD};
 use crate::humanize::{capital, number, sentence};
@@ -107,8 +108,9 @@ fn room(entry: &GroupEntry) -> TableCell {
 
 pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> OperationResult<ConsolePage> {
     request.caller.require_role(&group_list::Show::METADATA)?;
-    let input = group_list::Show { group: group.parse().map_err(|_| group_forms::no_such_group(group))? };
-    let GroupDetails { entry, members, pending, warnings } = request.call(&input).await?;
+    let group = group.parse().map_err(|_| group_forms::no_such_group(group))?;
+    let input = group_list::Show { group, invited: true };
+    let GroupDetails { entry, members, invited, pending, warnings } = request.call(&input).await?;
     let host = input.group.domain();
     let list = address(GROUPS, &[("domain", host)]);
     let mut page = ConsolePage::new(GROUPS, &entry.name);
@@ -131,9 +133,13 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         ));
     }
     let restriction = if entry.is_restricted { "Yes: the members reach only their own groups" } else { "No" };
-    let everybody = if entry.has_everybody { "Everybody, also new accounts" } else { "" };
+    let further = match invited.len() {
+        _ if entry.has_everybody => "Everybody, also new accounts".to_owned(),
+        0 => String::new(),
+        count => format!("and {} invited", number(count as u64)),
+    };
     let properties = [
-        ("Members", TableCell::text(number(entry.size as u64)).with_note(everybody)),
+        ("Members", TableCell::text(number(entry.size as u64)).with_note(further)),
         ("Room", room(&entry)),
         ("Restricted", TableCell::text(restriction)),
         ("Managed by", TableCell::text(capital(entry.source()))),
@@ -143,7 +149,12 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
         facts: properties.map(|(name, cell)| (name.to_owned(), cell)).into(),
     });
     page.add(ButtonCard { title: "Change the group", actions: changes(request, &entry, &list) });
-    page.add(with_people(request, member_table(request, &entry, &members)).await?);
+    if !members.is_empty() || invited.is_empty() {
+        page.add(with_people(request, member_table(request, &entry, &members)).await?);
+    }
+    if !invited.is_empty() {
+        page.add(invited_table(request, &invited));
+    }
     Ok(page)
 }
 
@@ -189,10 +200,9 @@ fn member_table(request: &ConsoleRequest, entry: &GroupEntry, members: &[GroupMe
                 member.missing
             ));
         }
-        let state = if member.is_disabled {
-            TableCell::badge("Disabled", StatusTone::Bad)
-        } else {
-            TableCell::badge("Enabled", StatusTone::Plain)
+        let state = match &member.disabled {
+            Some(disabled) => accounts::disabled_cell(disabled),
+            None => TableCell::badge("Enabled", StatusTone::Plain),
         };
         let values = [("group", entry.group.as_str()), ("members", member.jid.as_str())];
         let remove = if entry.has_chosen_members() {

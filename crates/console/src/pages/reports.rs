@@ -49,17 +49,12 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     Ok(page)
 }
 
-/// The address of the person behind a report, as far as it is known.
-fn offender(report: &ReportEntry) -> &str {
-    report.author.as_deref().unwrap_or(&report.reported)
-}
-
 fn reported(report: &ReportEntry) -> TableCell {
     let note = match (&report.author, &report.resource) {
         (Some(_), Some(nickname)) => format!("as {nickname} in {}", report.reported),
         (_, resource) => resource.clone().unwrap_or_default(),
     };
-    TableCell::text(offender(report)).with_account(offender(report)).with_note(note)
+    TableCell::text(report.offender()).with_account(report.offender()).with_note(note)
 }
 
 fn reason(report: &ReportEntry) -> TableCell {
@@ -91,8 +86,18 @@ pub(super) async fn detail_page(request: &ConsoleRequest, id: &str) -> Operation
     Ok(page)
 }
 
-fn messages(request: &ConsoleRequest, ReportDetails { report, messages }: &ReportDetails) -> TableCard {
+fn messages(
+    request: &ConsoleRequest,
+    ReportDetails { report, messages, removed }: &ReportDetails,
+) -> TableCard {
     let mut table = message_table(request, None, messages.clone());
+    for (row, entry) in table.rows.iter_mut().zip(messages) {
+        if let Some(text) = row.cells.first_mut()
+            && removed.contains(&entry.id)
+        {
+            text.note = "Removed since. Only this report still has it.".to_owned();
+        }
+    }
     if report.messages.is_empty() {
         table.title = "Last messages before the report".to_owned();
         table.empty = "The report names no message, and there is none that you may read.".to_owned();
@@ -109,7 +114,10 @@ fn messages(request: &ConsoleRequest, ReportDetails { report, messages }: &Repor
 }
 
 /// The sanctions that apply to the report and that the person may use, from mild to severe.
-fn sanctions(request: &ConsoleRequest, ReportDetails { report, messages }: &ReportDetails) -> TableCard {
+fn sanctions(
+    request: &ConsoleRequest,
+    ReportDetails { report, messages, removed }: &ReportDetails,
+) -> TableCard {
     let mut table = TableCard::new("What to do, from mild to severe", &["Effect"], "");
     let mut offer = |effect: TableCell, button: Option<PageLink>| {
         if button.is_some() {
@@ -127,7 +135,7 @@ fn sanctions(request: &ConsoleRequest, ReportDetails { report, messages }: &Repo
         dismiss.map(|button| PageLink { weight: ButtonStyle::Normal, ..button }),
     );
     // Only the messages of a room have an author.
-    for entry in messages.iter().filter(|entry| entry.author.is_some()) {
+    for entry in messages.iter().filter(|entry| entry.author.is_some() && !removed.contains(&entry.id)) {
         offer(
             TableCell::text("Remove this message from the room.")
                 .with_note(entry.message.text.clone().unwrap_or_default()),
@@ -143,11 +151,11 @@ fn sanctions(request: &ConsoleRequest, ReportDetails { report, messages }: &Repo
         );
     }
     // A domain has no account: a form would read it as the name of a local one.
-    let offender = offender(report);
+    let offender = report.offender();
     let Some((_, domain)) = offender.split_once('@') else { return table };
     if request.may_see_accounts_of(domain) {
         offer(
-            TableCell::text("Log the person out until you enable the account again. Nothing is deleted."),
+            TableCell::text("Suspend the person until you enable the account again. Nothing is deleted."),
             request.action("Disable", &users::Disable::METADATA, &[("jid", offender), chosen]),
         );
     }

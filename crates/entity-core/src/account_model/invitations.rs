@@ -3,15 +3,18 @@
 //! An invitation has one record under the hash of its token. The store does not compare keys in constant time, so a key
 //! must not be the token. Copies of the record are in four lists: by reserved name, by that name's skeleton, by
 //! contact, and by expiry time.
+//!
+//! An invitation from a spreadsheet is also all that the server knows of its person, so it outlasts its link. Some time
+//! after the expiry, it moves from the list by expiry time to a fifth list, which follows that one in the order of keys.
 
-use crate::admin_tasks::InvitationSummary;
+use crate::admin_tasks::{InvitationPage, InvitationSummary};
 use crate::stored;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use stentor_engine::{Collection, Effects, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Collection, Effects, FormatLevel, QueryResult, StoreQuery, StoredRecord};
 use stentor_upload::percent_encode;
 
 /// The collection of all invitation records. A key is a sequence of parts, and its first part names the list.
@@ -26,6 +29,9 @@ pub const BATCH_SIZE: usize = 200;
 const LOOKALIKES_MAX: u32 = 16;
 /// Bytes of a hash that are in an id. They fill whole digits of Base64.
 const ID_BYTES: usize = 9;
+
+/// The first part of the keys of invited people whose links have expired. From format level 7.
+const EXPIRED_LIST: &str = "expired";
 
 /// An invitation as it is stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,6 +79,10 @@ pub enum InvitationIndex<'a> {
 }
 
 impl InvitationIndex<'_> {
+    /// The invitations for one name that are read. One is valid at most, one may be of a listed person, and the others are
+    /// about to be removed.
+    pub const FOR_ONE_NAME_MAX: usize = 16;
+
     fn prefix(self) -> String {
         match self {
             Self::Name(name) => format!("name{KEY_SEPARATOR}{name}{KEY_SEPARATOR}"),
@@ -193,8 +203,34 @@ impl StoredInvitation {
         lists.into_iter().flatten().map(|index| index.key(self)).chain([record_key(&self.hash)])
     }
 
+    /// True if it stands for a person from a spreadsheet, and so stays until it is used or removed.
+    pub fn is_of_listed_person(&self) -> bool {
+        self.name.is_some() && self.token.is_some()
+    }
+
+    /// True if its link is valid at `now`, or it stands for a listed person.
+    pub fn is_open(&self, now: u64) -> bool {
+        self.ends > now || self.is_of_listed_person()
+    }
+
+    fn expired_key(&self) -> String {
+        format!("{EXPIRED_LIST}{KEY_SEPARATOR}{}", self.hash)
+    }
+
+    /// Takes an expired invitation off the list by expiry time. That removes it, unless it is of a listed person.
+    pub fn expire(&self, level: FormatLevel, effects: &mut Effects) {
+        if !self.is_of_listed_person() {
+            self.remove(effects);
+        } else if level >= FormatLevel::NEWEST {
+            // 0.4.0 would leave this record behind when it removes the invitation.
+            effects.delete(INVITED, InvitationIndex::Expiry.key(self));
+            self.put(self.expired_key(), effects);
+        }
+    }
+
     /// Stores the invitation and its index entries.
     pub fn insert(&self, effects: &mut Effects) {
+        self.leave_expired_list(effects);
         for key in self.keys() {
             self.put(key, effects);
         }
@@ -208,14 +244,47 @@ impl StoredInvitation {
 
     /// Removes the invitation and its index entries.
     pub fn remove(&self, effects: &mut Effects) {
+        self.leave_expired_list(effects);
         for key in self.keys() {
             effects.delete(INVITED, key);
+        }
+    }
+
+    fn leave_expired_list(&self, effects: &mut Effects) {
+        if self.is_of_listed_person() {
+            effects.delete(INVITED, self.expired_key());
         }
     }
 
     fn put(&self, key: String, effects: &mut Effects) {
         effects.put(INVITED, key, stored::encode(self));
     }
+}
+
+/// The query for a page of all of a host's invitations, valid or not. `after` is the `next` of [`parse_page`]. An
+/// invitation that moves to the expired ones between two pages can be in both.
+pub fn query_all(after: Option<&str>, limit: u32) -> StoreQuery {
+    let position = after.unwrap_or_default().replace('.', &KEY_SEPARATOR.to_string());
+    let after = Some(position.max(InvitationIndex::Expiry.prefix()).into());
+    let before = Some(format!("{EXPIRED_LIST}{KEY_SEPARATOR}~").into());
+    StoreQuery::RecordsBetween { collection: INVITED, after, before, is_backward: false, limit }
+}
+
+/// The invitations in the result of [`query_all`] that are [open](StoredInvitation::is_open) at `now`.
+pub fn parse_page(found: &[StoredRecord], limit: u32, now: u64) -> InvitationPage {
+    let invitations = found.iter().filter_map(|record| stored::decode::<StoredInvitation>(&record.value));
+    let open = invitations.filter(|invitation| invitation.is_open(now));
+    let last = if found.len() < limit as usize { None } else { found.last() };
+    InvitationPage {
+        entries: open.map(|invitation| invitation.summary()).collect(),
+        next: last.map(|last| last.key.replace(KEY_SEPARATOR, ".")),
+    }
+}
+
+/// The localpart that a record of a host reserves, if it is one of an invitation.
+pub fn invited_name<'a>(collection: &str, key: &'a str) -> Option<&'a str> {
+    let mut parts = key.split(KEY_SEPARATOR);
+    if collection == INVITED.0 && parts.next() == Some("name") { parts.next() } else { None }
 }
 
 /// The query for a batch of the invitations that earlier versions have stored.

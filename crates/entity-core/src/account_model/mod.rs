@@ -5,6 +5,7 @@ mod creation;
 mod disabled;
 mod external;
 pub mod invitations;
+mod memberships;
 mod password_change;
 pub mod profile;
 mod records;
@@ -12,8 +13,9 @@ mod removed;
 pub mod status;
 
 pub use creation::CreationRecord;
-pub use disabled::{DISABLED, DisabledBy, DisabledRecord, PendingDeletion};
+pub use disabled::{DISABLED, DisableCause, DisabledBy, DisabledRecord, PendingDeletion};
 pub use external::{EXTERNAL, ExternalIdentity};
+pub use memberships::known_groups;
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};
 pub use removed::{

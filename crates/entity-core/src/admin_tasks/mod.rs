@@ -97,7 +97,7 @@ pub enum AnnouncementOutcome {
     Refused,
 }
 
-/// A page of invitations that have not expired.
+/// A page of invitations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvitationPage {
     /// The invitations.

@@ -1,6 +1,7 @@
 //! Requests of sessions and operators to an account, and the markers that accounts put on presence for each other.
 
 use super::{ChildElements, FlagAttribute, TextChildren, TextContent};
+use crate::account_model::DisableCause;
 use stentor_xml::Element;
 use stentor_xmpp::Stanza;
 
@@ -56,19 +57,22 @@ elements! { "urn:stentor:clients:1";
         /// True if a push registration stays that the installation had first, and that another has now.
         keeps_moved_push: bool = FlagAttribute("keep-moved-push", "1"),
     }
-    /// Disables the account.
-    DisableAccount = "disable" -> () { reason: Option<String> }
+    /// Disables the account. Without a cause, it has [the default](DisableCause::default_for).
+    DisableAccount = "disable" -> () { reason: Option<String>, cause: Option<DisableCause> }
     /// Enables a disabled account.
     EnableAccount = "enable" -> () {}
     /// Enables a disabled account, unless its login provider has disabled it.
-    EnableUnlessSuspended = "enable-unless-suspended" -> () {}
+    EnableIfAllowed = "enable-unless-suspended" -> () {
+        /// True if a suspended or banned account stays disabled too.
+        only_leaver: bool = FlagAttribute("leaver", "1"),
+    }
     /// Deletes the account so that it can be restored until `erase_at`, in milliseconds since 1970 UTC.
     TrashAccount = "trash" -> () { erase_at: u64 = "erase-at" }
     /// Undoes [`TrashAccount`].
     RestoreAccount = "restore" -> () {}
     /// Erases the account, if its pending deletion has this time.
     EraseTrashedAccount = "erase-trashed" -> () { erase_at: u64 = "erase-at" }
-    /// Asks whether the account is disabled.
+    /// Asks whether the account is disabled. Only a member of 0.4.0 sends it.
     GetAccountState = "state" -> AccountState {}
     /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
     AccountState = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
@@ -76,7 +80,7 @@ elements! { "urn:stentor:clients:1";
 
 one_of! {
     /// A request about an account's access.
-    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableUnlessSuspended, TrashAccount, RestoreAccount, GetAccountState
+    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableIfAllowed, TrashAccount, RestoreAccount, GetAccountState
 }
 
 elements! { "urn:stentor:reset:1";

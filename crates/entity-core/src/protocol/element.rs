@@ -1,5 +1,6 @@
 //! Writes and reads internal elements. A type declares the location of each field, and gets a writer and a reader.
 
+use crate::account_model::DisableCause;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{Effects, EntityEvent, EntityKey, LogId};
@@ -130,6 +131,7 @@ values! {
     u16: Self::to_string, |text: &str| text.parse().ok();
     bool: |is: &Self| u8::from(*is).to_string(), |text| Some(text == "1");
     LogId: |id: &Self| id.0.to_string(), |text: &str| text.parse().ok().map(Self);
+    DisableCause: |cause: &Self| cause.name().to_owned(), Self::from_name;
     Jid: Self::to_string, |text| Self::parse(text).ok();
     BareJid: Self::to_string, |text| Self::parse(text).ok();
     FullJid: Self::to_string, |text| Self::parse(text).ok();

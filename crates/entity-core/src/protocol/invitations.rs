@@ -18,6 +18,8 @@ elements! { "urn:stentor:invitations:1";
         note: Option<String>,
         /// True if the host stores the token, so that the link can be printed again.
         keeps_token: bool = FlagAttribute("keep", "1"),
+        /// The id of an invitation for the same name, which is removed in the same write.
+        replaces: Option<String>,
     }
     /// An account invites somebody. If the host stores the invitation, it sends the client this response.
     UserInvite = "invite" { token: String, ends: u64, answer: Option<Element> = ChildElements }

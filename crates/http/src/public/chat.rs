@@ -95,6 +95,7 @@ async fn settings(request: HttpRequest, site: web::Data<PublicSite>) -> HttpResp
         "url": domain.url,
         "websocket": domain.websocket_url(),
         "other_names": site.other_names,
+        "account_disabled": PageLayout::new(&request, &site).language.text("account-disabled"),
     });
     response_builder(StatusCode::OK).content_type("application/json").body(settings.to_string())
 }

@@ -39,6 +39,8 @@ enum ParentElement {
     Archive,
     Nodes,
     Items(String),
+    /// What one person has written in a room or a node. It is only a part of that, so it is not imported.
+    Authored,
 }
 
 struct PieReader<'a> {
@@ -156,6 +158,7 @@ impl PieReader<'_> {
                 ParentElement::Owner,
                 TransferOwner::Node { service: attribute("service"), name: attribute("name") },
             ),
+            (ParentElement::Host, "messages" | "items", OWN) => (ParentElement::Authored, owner.clone()),
             (ParentElement::Owner, "query", ROSTER) => (ParentElement::Roster, owner.clone()),
             (ParentElement::Owner, "query", PRIVATE) => (ParentElement::Private, owner.clone()),
             (ParentElement::Owner, "offline-messages", _) => (ParentElement::Offline, owner.clone()),
@@ -184,11 +187,13 @@ impl PieReader<'_> {
             match (attribute.namespace, attribute.name, attribute.value) {
                 ("", "name" | "password", _) | (TIGASE, "status", "active" | "vip" | "paid") => {}
                 (TIGASE, "status", status) => {
-                    self.collector
-                        .add(&owner, TransferRecord::Disabled { reason: Some(status.to_owned()) })?;
+                    self.collector.add(
+                        &owner,
+                        TransferRecord::Disabled { reason: Some(status.to_owned()), cause: None },
+                    )?;
                 }
                 (PROSODY, "disabled", _) => {
-                    self.collector.add(&owner, TransferRecord::Disabled { reason: None })?
+                    self.collector.add(&owner, TransferRecord::Disabled { reason: None, cause: None })?
                 }
                 (_, name, _) => {
                     self.collector
@@ -225,6 +230,7 @@ impl PieReader<'_> {
         // Prosody leaves stanzas in the namespace of the file.
         let stanza = || client_stanza(root, PIE);
         match (parent, root.name(), root.namespace()) {
+            (ParentElement::Authored, ..) => Ok(()),
             (ParentElement::Host | ParentElement::Owner, "data", OWN) => {
                 match serde_json::from_str(&root.text()) {
                     Ok(TransferRecord::File { slot, path, name }) => collector.add_file(

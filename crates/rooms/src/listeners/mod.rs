@@ -18,7 +18,7 @@ macro_rules! each_of_room {
         stentor_entity_core::each_listener!($crate, $listener => $body;
             directory::RoomListingReporter,
             groups::GroupRoomListener,
-            reports::ReportAuthorResolver,
+            reports::ReportCompleter,
             scripts::RoomScripts,
             subscriptions::RoomMucSub,
             webhooks::RoomWebhooks,

@@ -14,11 +14,11 @@ use crate::domains::{assert_succeeds, change_file, stop};
 const YEAR: i32 = 365;
 
 /// The wall clock of a server, which libfaketime reads from a file.
-struct FakeClock(TempDir);
+pub(crate) struct FakeClock(TempDir);
 
 impl FakeClock {
     /// Starts a server with a right clock.
-    fn start_server() -> (Self, ConsoleFixture) {
+    pub(crate) fn start_server() -> (Self, ConsoleFixture) {
         let clock = Self(tempfile::tempdir().unwrap());
         clock.set_days_ahead(0);
         let console = ConsoleFixture::with(&[
@@ -40,7 +40,7 @@ impl FakeClock {
     }
 
     /// Stops the server, sets the clock, and starts the server again.
-    fn restart(&self, server: CheckedServer, days_ahead: i32) -> CheckedServer {
+    pub(crate) fn restart(&self, server: CheckedServer, days_ahead: i32) -> CheckedServer {
         assert_succeeds(&server, "stop");
         self.set_days_ahead(days_ahead);
         after_expiry(server.restart())

@@ -15,20 +15,20 @@ use crate::domains::{assert_fails, stop};
 use crate::released::{golden, on_data_of};
 use crate::sheet::{apply, groups_of, import, sign_up};
 
-const UNDO: (&str, &str) = ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30");
+pub(crate) const UNDO: (&str, &str) = ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30");
 
 /// Runs a command in which `@` at the end of a word stands for the domain.
 #[track_caller]
-fn run(server: &CheckedServer, command: &str) -> Value {
+pub(crate) fn run(server: &CheckedServer, command: &str) -> Value {
     let words: Vec<String> = complete(command).split(' ').map(str::to_owned).collect();
     server.run_json(&Vec::from_iter(words.iter().map(String::as_str)))
 }
 
-fn complete(command: &str) -> String {
+pub(crate) fn complete(command: &str) -> String {
     format!("{command} ").replace("@ ", "@example.org ").trim_end().to_owned()
 }
 
-fn create_accounts(server: &CheckedServer, usernames: &[&str]) {
+pub(crate) fn create_accounts(server: &CheckedServer, usernames: &[&str]) {
     for username in usernames {
         server.ensure_account(&format!("{username}@example.org"));
     }
@@ -40,7 +40,7 @@ fn contacts(server: &CheckedServer, username: &str) -> Vec<String> {
     list.as_array().unwrap().iter().map(username).collect()
 }
 
-fn is_disabled(server: &CheckedServer, username: &str) -> bool {
+pub(crate) fn is_disabled(server: &CheckedServer, username: &str) -> bool {
     !run(server, &format!("user show {username}@"))["disabled"].is_null()
 }
 

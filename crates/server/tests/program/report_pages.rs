@@ -59,7 +59,9 @@ fn report_about_a_room_message_offers_sanctions_from_mild_to_severe() {
     let history = moderator.open(&format!("do/room.history?room={ROOM}"));
     let rows = between(&history, "<tbody>", "</tbody>").unwrap();
     assert_eq!(["<tr>", ">Removed<", ">Remove<"].map(|part| rows.matches(part).count()), [2, 1, 1], "{rows}");
-    assert!(!moderator.open(&format!("reports?show={id}")).contains("Remove the message"));
+    let after = moderator.open(&format!("reports?show={id}"));
+    assert!(!after.contains("Remove the message"));
+    assert!(after.contains("An insult") && after.contains("Only this report still has it"), "{after}");
 
     moderator.submit(&moderator.follow(&page, "Ban from the room"), "");
     romeo.read_until("outcast");
@@ -93,6 +95,42 @@ fn moderator_reads_only_the_private_messages_that_were_reported() {
     );
     let named = report(&console, ROMEO, found("Insult")["id"].as_str(), "\"messages\":[\"");
     assert_eq!(shown("moderate", &named), [false, false, true]);
+    // Only what the reporter has handed over outlasts her chat.
+    console.run(&format!("chat delete {JULIET} {ROMEO}"), "");
+    assert_eq!(
+        [shown("administer", &unnamed), shown("moderate", &named)],
+        [[false; 3], [false, false, true]]
+    );
     assert!(server.run_json(&["audit", "--operation", "report.show"])[0].is_object());
+    console.stop(&[]);
+}
+
+#[test]
+fn report_without_a_message_keeps_the_last_ones_of_the_room_until_an_erasure_ends_it() {
+    let console = ConsoleFixture::start();
+    let server = &console.server;
+    server.ensure_account(ROMEO);
+    console.run(&format!("room create {ROOM} --owner {JULIET}"), "");
+    let mut romeo = TestClient::online(server, address("reports"), &format!("{ROMEO}/a"));
+    romeo.send(&format!("<presence to='{ROOM}/Ro'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
+    romeo.read_until("<subject");
+    romeo.send(&format!(
+        "<message to='{ROOM}' type='groupchat'><body>{}</body></message>",
+        "Insult ".repeat(1_000)
+    ));
+    romeo.read_until("</body>");
+    let id = report(&console, &format!("{ROOM}/Ro"), None, ROMEO);
+    console.run(&format!("room clear-history {ROOM}"), "");
+    let shown = server.run_json(&["report", "show", &id]);
+    let text = shown["messages"][0]["text"].as_str().unwrap_or_else(|| panic!("{shown}"));
+    assert!(text.starts_with("Insult") && text.ends_with("[truncated after 4096 bytes]"), "{text}");
+    assert_eq!(shown["removed"][0], shown["messages"][0]["id"]);
+
+    let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
+    assert!(
+        admin.follow(&admin.open(&format!("accounts?show={ROMEO}")), "Delete").contains("Review the report")
+    );
+    let erased = server.run_json(&["user", "delete", ROMEO, "--everywhere"]);
+    assert!(erased["warnings"].to_string().contains(&format!("1 open report: {id} by {JULIET}")), "{erased}");
     console.stop(&[]);
 }

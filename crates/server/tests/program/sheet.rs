@@ -48,7 +48,7 @@ pub(crate) fn export(server: &CheckedServer) -> String {
     String::from_utf8(server.command(&["sheet", "export"]).stdout).unwrap()
 }
 
-fn link_of(server: &CheckedServer, username: &str) -> Option<String> {
+pub(crate) fn link_of(server: &CheckedServer, username: &str) -> Option<String> {
     let links = server.run_json(&["invitation", "links"]);
     let link =
         links.as_array().unwrap().iter().find(|link| link["jid"] == format!("{username}@example.org"))?;

@@ -9,6 +9,7 @@
 mod operator;
 mod peers;
 mod races;
+mod reports;
 mod requests;
 mod rooms;
 mod sending;

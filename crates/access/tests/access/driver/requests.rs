@@ -49,8 +49,11 @@ impl Driver {
                 self.send_iq(by, "set", account.domain().name(), &query);
             }
             Action::Disable { account, is_on } => {
-                let request =
-                    if is_on { DisableAccount { reason: None }.to_iq() } else { EnableAccount {}.to_iq() };
+                let request = if is_on {
+                    DisableAccount { reason: None, cause: None }.to_iq()
+                } else {
+                    EnableAccount {}.to_iq()
+                };
                 self.operator_request(account, request);
             }
             Action::Trash { account, is_on } => {
@@ -217,6 +220,8 @@ impl Driver {
             Action::ListChats { by: Actor::Operator, account } => self.list_chats(account),
             Action::ReadChat { account, with } => self.read_chat(account, with),
             Action::ExportAccount(person) => self.export(person.jid()),
+            Action::ReadReports(person) => self.read_reports(person.domain()),
+            Action::DismissReports(person) => self.dismiss_reports(person.domain()),
             _ => unreachable!("{action:?} needs a room"),
         }
     }

@@ -183,6 +183,7 @@ impl Driver {
                 let id = self.marker_ids.get(&model.last_text_in(room, Some(by.person)).unwrap()).unwrap();
                 self.say(by, room, &format!("<retract xmlns='urn:xmpp:message-retract:1' id='{id}'/>"));
             }
+            Action::Report { by, author, .. } => self.report(by, room, author, model),
             Action::MarkRoomRead { by, .. } => self.say(by, room, &marker(self.last_archive_id(room, model))),
 
             Action::ReadRoomArchive { by, is_search, .. } => {

@@ -6,6 +6,7 @@
 //! - `messages.rs` and `room_messages.rs` say where each message goes, and `chats.rs` what is unread.
 //! - `boundaries.rs` says whom the operator keeps apart.
 //! - `directed.rs` says who reaches a device with presence or a request.
+//! - `reports.rs` says which messages a domain's reports keep.
 //! - `reading.rs` says what the response to a query contains.
 
 mod accounts;
@@ -18,6 +19,7 @@ mod messages;
 mod nodes;
 mod permissions;
 mod reading;
+mod reports;
 mod room_messages;
 mod rooms;
 mod verdict;
@@ -27,7 +29,7 @@ pub(crate) use chats::ChatWith;
 pub(crate) use verdict::Verdict;
 
 use crate::actions::{Action, Affiliation, Rule};
-use crate::cast::{Device, Node, Person, Room, Token};
+use crate::cast::{Device, Domain, Node, Person, Room, Token};
 use accounts::Account;
 use nodes::NodeState;
 use rooms::RoomState;
@@ -76,6 +78,8 @@ pub(crate) struct Outcome {
     pub is_refused: bool,
     /// After an invitation: the room lists the invited person as a member.
     pub is_member: bool,
+    /// After a report: the format level lets it keep a copy.
+    pub keeps_copies: bool,
 }
 
 /// A place at which a token has to appear.
@@ -109,6 +113,8 @@ pub(crate) struct Model {
     group: BTreeSet<Person>,
     rules: BTreeSet<Rule>,
     secrets: BTreeMap<Token, Secret>,
+    /// The messages that the open reports of each domain keep.
+    reported: BTreeSet<(Domain, Token)>,
     /// The token of the current action, and what is expected of the action.
     token: Token,
     expected: Expectation,
@@ -126,6 +132,7 @@ impl Model {
             group: BTreeSet::new(),
             rules: BTreeSet::new(),
             secrets: BTreeMap::new(),
+            reported: BTreeSet::new(),
             token: Token(0),
             expected: Expectation::default(),
         }
@@ -152,6 +159,7 @@ impl Model {
         let before = action.may_move_boundaries().then(|| self.clone());
         if !outcome.is_refused {
             self.apply_change(action);
+            self.apply_report(action, outcome);
         }
         if let Some(before) = before {
             self.enforce_boundaries(&before);

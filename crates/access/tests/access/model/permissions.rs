@@ -56,6 +56,7 @@ impl Model {
             }
             Action::ReadChat { account, .. } => self.has_account(account),
             Action::RemoveAccount(person) | Action::ExportAccount(person) => self.has_account(person),
+            Action::ReadReports(person) | Action::DismissReports(person) => self.is_manageable(person),
             Action::CreateAccount(person) | Action::ImportAccount(person) => {
                 !self.account(person).exists && !self.is_closed(person.domain())
             }
@@ -214,6 +215,7 @@ impl Model {
                     && !self.participant(room, person).is_invited
                     && !self.room(room).is_flooded
             }
+            Action::Report { by, room, author } => self.can_report(by.person, room, author),
             Action::Retract { room, .. } => self.last_text_in(room, None).is_some(),
             Action::MarkRoomRead { by, room } => {
                 self.last_text_in(room, None).is_some()

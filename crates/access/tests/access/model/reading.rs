@@ -25,6 +25,7 @@ impl Model {
                 tokens.extend(self.room(room).name.map(|name| (name, Verdict::Yes)));
                 tokens
             }
+            Action::ReadReports(person) => self.tokens_of_reports(person),
             Action::DiscoverRoom { by, room } => self.tokens_of_discovery(by, room),
             Action::ListRooms { room, .. } => self.tokens_of_directory(room),
             Action::ReadNode { node, .. } => {

@@ -6,12 +6,12 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
     IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
-use stentor_engine::{EntityKey, QueryResult};
-use stentor_entity_core::Hosts;
-use stentor_entity_core::admin_tasks::reports::{self, UserReport};
+use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult};
+use stentor_entity_core::admin_tasks::reports::{self, MessageCopy, UserReport};
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_xmpp::{BareJid, FullJid, Stanza};
+use stentor_entity_core::{ArchivedMessage, Hosts};
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza};
 
 /// Reports of one account in an hour that reach the list. Further ones are only in the server's log.
 const REPORTS_PER_HOUR_MAX: u32 = 100;
@@ -90,17 +90,17 @@ impl AbuseReportView<'_> {
     /// Removes the reports that the store has read, and counts them.
     fn remove_reports(&mut self, query_result: &[QueryResult]) -> usize {
         let (found, _) = reports::parse_reports(query_result);
-        for (collection, name, _) in found.iter().flat_map(UserReport::records) {
+        for (collection, name) in found.iter().flat_map(UserReport::keys) {
             self.out.delete(collection, name);
         }
         found.len()
     }
 
-    /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
-    pub(crate) fn file_report(&mut self, report: &UserReport) {
+    /// Files a report at the host, and then its copies of these entries of the account's archive.
+    pub(crate) fn file_report(&mut self, report: &UserReport, entries: Vec<LogId>) {
         let host = self.jid().to_domain();
         let hour = self.now.unix / 3_600_000;
-        let target = EntityKey::User(host.clone());
+        let target = EntityKey::User(host);
         let filed = if self.hour == hour { self.filed } else { 0 };
         if filed >= REPORTS_PER_HOUR_MAX || self.delivery().is_full(&self.hosts().limits, &target) {
             self.out.limit_reached(
@@ -110,7 +110,39 @@ impl AbuseReportView<'_> {
         }
         self.hour = hour;
         self.filed = filed + 1;
+        self.send_to_host(report);
+        self.copy_messages(report, entries);
+    }
+
+    /// Reads the reported messages, and sends the report again with them. Only those of the reported address are copied,
+    /// because the erasure of a person finds a copy by that address. So what a room has passed on is not.
+    fn copy_messages(&mut self, report: &UserReport, entries: Vec<LogId>) {
+        let Ok(reported) = Jid::parse(&report.reported) else { return };
+        let hosts = self.hosts();
+        if entries.is_empty() || hosts.level < FormatLevel::NEWEST || hosts.is_room_service(reported.domain())
+        {
+            return;
+        }
+        let mut report = report.clone();
+        self.query(entries.into_iter().map(reports::entry_query).collect(), move |account, query_result| {
+            for row in reports::found_entries(&query_result) {
+                if let Some(message) = ArchivedMessage::from_row(row)
+                    && message.stanza.from().is_some_and(|from| from.bare() == reported.bare())
+                {
+                    report.copies.push(MessageCopy::new(row, &message, account.ids()));
+                }
+            }
+            if !report.copies.is_empty() {
+                account.send_to_host(&report);
+            }
+        });
+    }
+
+    /// Sends a report to the host. It comes from the host's address, so that no client gets an error for it.
+    fn send_to_host(&mut self, report: &UserReport) {
+        let host = self.jid().to_domain();
         let message = report.to_message(&host, &host);
+        let target = EntityKey::User(host);
         match self.stores_messages() {
             true => self.post([(target, message)]),
             false => self.out.relay(target, message),

@@ -2,8 +2,8 @@
 //! server logs and counts each report, and the host keeps it in a list. If the host has an XMPP address as its contact
 //! for abuse, that address gets a message with what the user wrote in the report.
 //!
-//! The reported messages themselves stay in the user's archive. The operator gets their times, by which he can find
-//! them there. Not here: forwarding reports to other servers and third parties.
+//! That message has the times of the reported messages, but not their texts. Not here: forwarding reports to other servers
+//! and third parties.
 
 use super::AbuseReportView;
 use crate::user::{AccountFact, IqRequest, ProtocolFeature};
@@ -43,7 +43,9 @@ impl AbuseReportView<'_> {
             for contact in self.abuse_contacts() {
                 self.send_to_operator(contact, &format_report(&parsed));
             }
-            self.file_report(&parsed);
+            let entries =
+                reported_ids(report).take(MESSAGES_MAX).filter_map(|id| self.ids().decode(id)).collect();
+            self.file_report(&parsed, entries);
             self.emit(AccountFact::Reported(&parsed));
             let reason = match report.attribute("reason") {
                 Some(ns::REPORTING_SPAM) => AbuseReason::Spam,
@@ -90,6 +92,7 @@ impl AbuseReportView<'_> {
             comment: truncate_text(&comments.join("\n"), COMMENT_BYTES_MAX),
             messages: messages.collect(),
             more: reported_ids(report).count().saturating_sub(MESSAGES_MAX) as u64,
+            copies: Vec::new(),
         }
     }
 

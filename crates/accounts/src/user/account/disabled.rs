@@ -9,7 +9,7 @@ use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::status::AccountStatus;
 use stentor_entity_core::account_model::{
-    DISABLED, DisabledBy, DisabledRecord, ExternalIdentity, PendingDeletion,
+    DISABLED, DisableCause, DisabledBy, DisabledRecord, ExternalIdentity,
 };
 use stentor_entity_core::groups::MemberState;
 use stentor_entity_core::protocol::accounts::AccountState;
@@ -50,20 +50,21 @@ impl User {
 }
 
 /// Disables the account, for an operator or a provider.
-pub(super) fn disable_by(
+pub(super) fn disable(
     user: &mut User,
     now: Now,
-    by: Option<DisabledBy>,
-    reason: Option<&str>,
+    disabled: DisabledRecord,
     records: &[StoredRecord],
     effects: &mut Effects,
 ) {
-    let since = user.disabled.as_ref().map_or(now.unix, |disabled| disabled.since);
-    let mut disabled = DisabledRecord::new(since, reason, by);
-    disabled.deletion =
-        user.pending_deletion().map(|deletion| PendingDeletion { stays_disabled: true, ..deletion });
-    let text =
-        reason.map_or("the account is disabled".to_owned(), |why| format!("the account is disabled: {why}"));
+    let text = match &disabled.reason {
+        Some(reason) => format!("the account is disabled: {reason}"),
+        None => "the account is disabled".to_owned(),
+    };
+    let disabled = match &user.disabled {
+        Some(earlier) => earlier.merged_with(disabled),
+        None => disabled,
+    };
     put_disabled(user, now, disabled, text, records, effects);
 }
 
@@ -98,15 +99,24 @@ pub(super) fn enable(user: &mut User, request: &IqRequest<'_>, effects: &mut Eff
     Ok(HandlerResponse::Empty)
 }
 
-/// A moderator enables the account again. Only an administrator may overrule a login provider.
-pub(super) fn enable_unless_suspended(
+/// Enables the account for a moderator, or as one of many. Only an administrator may overrule a login provider.
+pub(super) fn enable_if_allowed(
     user: &mut User,
     request: &IqRequest<'_>,
+    only_leaver: bool,
     effects: &mut Effects,
 ) -> HandlerResult {
     if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_some()) {
         let text = "the login provider has disabled this account; enabling it needs the role administer";
         return Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text));
+    }
+    if only_leaver
+        && let Some(disabled) = &user.disabled
+        && disabled.deletion.is_none()
+        && disabled.cause() != DisableCause::Left
+    {
+        let text = format!("{} is {}, and stays so", user.jid, disabled.cause().name());
+        return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
     }
     enable(user, request, effects)
 }

@@ -5,14 +5,16 @@
 //! enables an account that an operator has disabled.
 
 use super::access::{AccessScope, expire_tokens};
-use super::disabled::{self, disable_by};
+use super::disabled;
 use super::xep_0484_clients::with_clients;
 use crate::user::User;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest, exclusive, respond_with};
 use stentor_auth::Credential;
-use stentor_engine::{self as engine, Effects, Now, QueryResult, StoreQuery};
+use stentor_engine::{self as engine, Effects, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::account_model::{DisabledBy, EXTERNAL, ExternalIdentity, is_new_password};
+use stentor_entity_core::account_model::{
+    DisableCause, DisabledBy, DisabledRecord, EXTERNAL, ExternalIdentity, is_new_password,
+};
 use stentor_entity_core::protocol::accounts::{
     self, AdmitLogin, CreateExternalAccount, ExpireSessions, IdentityMismatch, LoginAdmitted,
     ProviderRequest, SuspendAccount,
@@ -56,14 +58,7 @@ pub(super) fn handle_request(user: &mut User, request: &IqRequest<'_>, _: &mut E
         ProviderRequest::SuspendAccount(SuspendAccount { reason }) => {
             with_clients(move |user, request, records, effects| {
                 if user.disabled.is_none() {
-                    disable_by(
-                        user,
-                        request.now,
-                        Some(DisabledBy::Provider),
-                        reason.as_deref(),
-                        &records,
-                        effects,
-                    );
+                    suspend(user, request.now, DisabledBy::Provider, reason.as_deref(), &records, effects);
                 }
                 Ok(HandlerResponse::Empty)
             })
@@ -80,6 +75,19 @@ pub(super) fn handle_request(user: &mut User, request: &IqRequest<'_>, _: &mut E
             })
         }
     })
+}
+
+/// Disables the account for its provider.
+fn suspend(
+    user: &mut User,
+    now: Now,
+    by: DisabledBy,
+    reason: Option<&str>,
+    installations: &[StoredRecord],
+    effects: &mut Effects,
+) {
+    let record = DisabledRecord::new(now.unix, DisableCause::Suspended, reason, Some(by));
+    disabled::disable(user, now, record, installations, effects);
 }
 
 fn with_record(
@@ -124,7 +132,7 @@ fn admit(
         return with_clients(|user, request, records, effects| {
             if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(DisabledBy::Provider)) {
                 let reason = Some("the login provider has reassigned this username to another person");
-                disable_by(user, request.now, Some(DisabledBy::OtherPerson), reason, &records, effects);
+                suspend(user, request.now, DisabledBy::OtherPerson, reason, &records, effects);
             }
             respond_with(&IdentityMismatch {})
         });
@@ -163,7 +171,7 @@ fn admit(
 }
 
 fn complete_admission(user: &mut User, now: Now, effects: &mut Effects) -> HandlerResult {
-    if user.disabled.as_ref().is_some_and(|disabled| !disabled.is_suspension()) {
+    if user.disabled.as_ref().is_some_and(|disabled| !disabled.is_by_provider()) {
         return respond_with(&accounts::AccountDisabled {});
     }
     disabled::clear_disabled(user, now, effects);

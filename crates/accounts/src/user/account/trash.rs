@@ -4,7 +4,7 @@ use super::disabled::{clear_disabled, put_disabled};
 use crate::user::User;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use stentor_engine::{CommandReply, Effects, Now, RequestId, StoredRecord};
-use stentor_entity_core::account_model::{DisabledRecord, PendingDeletion};
+use stentor_entity_core::account_model::{DisableCause, DisabledRecord, PendingDeletion};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
@@ -45,8 +45,8 @@ pub(super) fn trash(
         return;
     }
     let mut disabled = match user.disabled.as_deref() {
-        Some(earlier) => DisabledRecord::new(earlier.since, earlier.reason.as_deref(), earlier.by),
-        None => DisabledRecord::new(now.unix, Some(DELETED), None),
+        Some(earlier) => earlier.clone(),
+        None => DisabledRecord::new(now.unix, DisableCause::Left, Some(DELETED), None),
     };
     disabled.deletion =
         Some(PendingDeletion { at: now.unix, erase_at, stays_disabled: user.disabled.is_some() });
@@ -64,7 +64,8 @@ pub(super) fn restore(user: &mut User, request: &IqRequest<'_>, effects: &mut Ef
     if !deletion.stays_disabled {
         clear_disabled(user, request.now, effects);
     } else if let Some(earlier) = user.disabled.as_deref() {
-        let disabled = DisabledRecord::new(earlier.since, earlier.reason.as_deref(), earlier.by);
+        let mut disabled = earlier.clone();
+        disabled.deletion = None;
         user.set_disabled(request.now, Some(disabled), effects);
     }
     Ok(HandlerResponse::Empty)

@@ -95,8 +95,9 @@ fn handle_user_request(user: &mut User, request: &IqRequest<'_>, effects: &mut E
 
 /// Reads the records that a request needs. Invitations of earlier versions are migrated first.
 fn query_store(request: &IqRequest<'_>, payload: InvitationRequest) -> HandlerResult {
-    // One of two may be the invitation of the request itself.
-    let reserving = |name: Option<&str>| InvitationIndex::Name(name.unwrap_or_default()).query(2);
+    let reserving = |name: Option<&str>| {
+        InvitationIndex::Name(name.unwrap_or_default()).query(InvitationIndex::FOR_ONE_NAME_MAX)
+    };
     let for_new = |name, contact: Option<&str>| {
         let created = InvitationIndex::Contact(contact.unwrap_or_default()).query(INVITATIONS_OF_ACCOUNT_MAX);
         vec![reserving(name), created, InvitationIndex::Expiry.query(EXPIRY_BATCH_SIZE)]
@@ -157,6 +158,7 @@ fn decide(
             full_name,
             note,
             keeps_token,
+            replaces,
         }) => {
             let mut invitation = StoredInvitation::new(token, name.as_deref(), contact.as_deref(), *ends);
             invitation.groups = groups.as_deref().map(Into::into);
@@ -164,7 +166,7 @@ fn decide(
             invitation.full_name = full_name.as_deref().map(Into::into);
             invitation.note = note.as_deref().map(Into::into);
             invitation.token = keeps_token.then(|| token.as_str().into());
-            create(user, now, &invitation, query_result, effects)?;
+            create(user, now, &invitation, replaces.as_deref(), query_result, effects)?;
         }
         InvitationRequest::UserInvite(UserInvite { token, ends, answer: response }) => {
             let contact = request.from.bare();
@@ -184,6 +186,7 @@ fn decide(
                 user,
                 now,
                 &StoredInvitation::new(token, None, Some(contact), *ends),
+                None,
                 query_result,
                 effects,
             )?;
@@ -216,36 +219,37 @@ fn decide(
     Ok(HandlerResponse::Empty)
 }
 
-/// XEP-0401 5.2: true if an invitation other than `own` reserves this name. It does so while it is valid.
-fn is_reserved(
-    now: u64,
-    name: Option<&str>,
-    query_result: Option<&QueryResult>,
-    own: Option<&StoredInvitation>,
-) -> bool {
-    let is_other = |invitation: &StoredInvitation| own.is_none_or(|own| own.hash != invitation.hash);
-    InvitationIndex::Name(name.unwrap_or_default())
-        .read(query_result)
-        .iter()
-        .any(|invitation| invitation.ends > now && is_other(invitation))
+/// The invitations for this name, in the result of its query.
+fn invitations_for(name: Option<&str>, query_result: Option<&QueryResult>) -> Vec<StoredInvitation> {
+    InvitationIndex::Name(name.unwrap_or_default()).read(query_result)
 }
 
 fn create(
     user: &User,
     now: u64,
     invitation: &StoredInvitation,
+    replaced_id: Option<&str>,
     query_result: &[QueryResult],
     effects: &mut Effects,
 ) -> Result<(), StanzaError> {
-    if is_reserved(now, invitation.name.as_deref(), query_result.first(), Some(invitation)) {
+    let (replaced, others): (Vec<_>, Vec<_>) =
+        invitations_for(invitation.name.as_deref(), query_result.first())
+            .into_iter()
+            .filter(|other| other.hash != invitation.hash)
+            .partition(|other| replaced_id == Some(&other.id()));
+    // XEP-0401 5.2: an invitation reserves its name while it is valid.
+    if others.iter().any(|other| other.ends > now) {
         return Err(StanzaError::new(StanzaCondition::Conflict)
             .with_text("this username is reserved by another invitation; choose a different one"));
     }
     let expiry_time = user.hosts.expiry_time(now);
-    for expired in
-        InvitationIndex::Expiry.read(query_result.get(2)).iter().filter(|expired| expired.ends <= expiry_time)
-    {
-        expired.remove(effects);
+    for oldest in InvitationIndex::Expiry.read(query_result.get(2)) {
+        if oldest.ends <= expiry_time {
+            oldest.expire(user.hosts.level, effects);
+        }
+    }
+    for earlier in replaced {
+        earlier.remove(effects);
     }
     invitation.insert(effects);
     Ok(())
@@ -261,17 +265,19 @@ fn claim(
     let name = payload.name.as_deref();
     let was_removed =
         is_name_reserved(query_result.get(2), user.host.as_deref(), user.hosts.expiry_time(now));
+    let reserving = invitations_for(name, query_result.get(1));
+    // A stranger who took the name of a listed person would get that person's groups with the next spreadsheet.
+    let may_choose = !was_removed && !reserving.iter().any(|other| other.is_open(now));
     if payload.token.is_none() {
-        let is_taken = was_removed || is_reserved(now, name, query_result.get(1), None);
-        return if is_taken { Err(StanzaCondition::Conflict.into()) } else { Ok(HandlerResponse::Empty) };
+        return if may_choose { Ok(HandlerResponse::Empty) } else { Err(StanzaCondition::Conflict.into()) };
     }
     let mut invitation = StoredInvitation::read(query_result.first()).ok_or(StanzaCondition::ItemNotFound)?;
-    if invitation.name.as_deref().is_some_and(|reserved| Some(reserved) != name) {
-        return Err(StanzaCondition::NotAcceptable.into());
-    }
-    if is_reserved(now, name, query_result.get(1), Some(&invitation))
-        || (was_removed && invitation.name.is_none())
-    {
+    let is_available = match invitation.name.as_deref() {
+        Some(reserved) if Some(reserved) != name => return Err(StanzaCondition::NotAcceptable.into()),
+        Some(_) => !reserving.iter().any(|other| other.ends > now && other.hash != invitation.hash),
+        None => may_choose,
+    };
+    if !is_available {
         return Err(StanzaCondition::Conflict.into());
     }
     if invitation.claimed.is_some_and(|claimed| now.abs_diff(claimed) < CLAIM_TTL) {

@@ -11,8 +11,8 @@ use crate::user::{AccountFact, User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{Credential, KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
-use stentor_entity_core::account_model::CREDENTIALS;
 use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
+use stentor_entity_core::account_model::{CREDENTIALS, DisableCause, DisabledRecord};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
@@ -33,7 +33,9 @@ const CLIENTS_MAX: usize = 50;
 fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
     match request.decode()? {
         AccessRequest::EnableAccount(_) => exclusive(disabled::enable),
-        AccessRequest::EnableUnlessSuspended(_) => exclusive(disabled::enable_unless_suspended),
+        AccessRequest::EnableIfAllowed(enable) => exclusive(move |user, request, effects| {
+            disabled::enable_if_allowed(user, request, enable.only_leaver, effects)
+        }),
         AccessRequest::RestoreAccount(_) => exclusive(trash::restore),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
         AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
@@ -59,8 +61,10 @@ fn change(
             assign_name_in(user, &resource, Some(&id), all, effects)
         }
         AccessRequest::RemoveDevice(device) => remove_client(user, now, &device, all, effects)?,
-        AccessRequest::DisableAccount(DisableAccount { reason }) if user.account.is_some() => {
-            disabled::disable_by(user, now, None, reason.as_deref(), all, effects);
+        AccessRequest::DisableAccount(DisableAccount { reason, cause }) if user.account.is_some() => {
+            let reason = reason.as_deref();
+            let cause = cause.unwrap_or(DisableCause::default_for(reason));
+            disabled::disable(user, now, DisabledRecord::new(now.unix, cause, reason, None), all, effects);
         }
         AccessRequest::TrashAccount(TrashAccount { erase_at }) if user.account.is_some() => {
             trash::trash(user, now, erase_at, all, effects);

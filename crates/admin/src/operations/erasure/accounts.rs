@@ -11,11 +11,11 @@ use stentor_entity_core::delivery::SEEN;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_entity_core::protocol::archive::{DeleteArchived, DeletionTarget};
 use stentor_entity_core::state::stored::ROWS_MAX;
-use stentor_xmpp::{BareJid, Jid, Stanza, ns};
+use stentor_xmpp::{BareJid, FullJid, Jid, Stanza, ns};
 
 use super::erase_at;
 use super::nodes::notified_addresses;
-use super::rooms::{RoomIdentities, RoomIdentity};
+use super::rooms::{RoomIdentities, RoomIdentity, has_later_holder};
 use crate::limits::ROOM_LOOKUPS_MAX;
 use crate::log_pages::LogPages;
 use crate::walk::{EntityWalk, WalkTarget};
@@ -112,7 +112,7 @@ async fn find_relayed(
             relayed.add_rows(&rows);
         }
     }
-    Ok(relayed.into_targets())
+    relayed.into_targets(context).await
 }
 
 /// Collects the entries of an account's log that rooms have passed from or to the person.
@@ -129,8 +129,10 @@ struct RelayedMessages<'a> {
 /// The private messages with one nickname. Several people may have had it.
 #[derive(Default)]
 struct PrivateChat {
-    /// True if the person has written in the room under this nickname.
-    is_own_nickname: bool,
+    /// When the person last wrote under this nickname, in the room or in this chat. `None` if they never did.
+    last_use: Option<u64>,
+    /// The archive id and the time of each message to the nickname.
+    sent: Vec<(String, u64)>,
     /// The archive ids of the messages that have the person's occupant id.
     received: Vec<String>,
     /// True if a message has another occupant id.
@@ -154,12 +156,13 @@ impl<'a> RelayedMessages<'a> {
                 continue;
             }
             let chat = self.chats.entry(peer.to_string()).or_default();
-            chat.is_own_nickname = identity.addresses.contains(peer.as_str());
-            if matches!(entry.direction, EntryDirection::In(_))
-                && let Some(author) = entry.stanza.child("occupant-id", ns::OCCUPANT_ID)
-            {
+            chat.last_use = chat.last_use.max(identity.addresses.get(peer.as_str()).copied());
+            if !matches!(entry.direction, EntryDirection::In(_)) {
+                chat.sent.push((self.ids.id_for(row), entry.at));
+            } else if let Some(author) = entry.stanza.child("occupant-id", ns::OCCUPANT_ID) {
                 if author.attribute("id") == Some(&identity.occupant_id) {
                     chat.received.push(self.ids.id_for(row));
+                    chat.last_use = chat.last_use.max(Some(entry.at));
                 } else {
                     chat.has_other_author = true;
                 }
@@ -167,17 +170,24 @@ impl<'a> RelayedMessages<'a> {
         }
     }
 
-    /// A chat is deleted whole, unless somebody else has written in it.
-    fn into_targets(self) -> Vec<DeletionTarget> {
+    /// A chat is deleted whole, unless somebody else has written in it, or may have got its last messages.
+    async fn into_targets(self, context: &AdminContext) -> OperationResult<Vec<DeletionTarget>> {
         let mut targets: Vec<_> = self.invitations.into_iter().map(DeletionTarget::Message).collect();
         for (with, chat) in self.chats {
-            if chat.has_other_author {
-                targets.extend(chat.received.into_iter().map(DeletionTarget::Message));
-            } else if chat.is_own_nickname || !chat.received.is_empty() {
-                targets.push(DeletionTarget::Chat(with));
+            let (Some(last_use), Ok(address)) = (chat.last_use, FullJid::parse(&with)) else { continue };
+            let (earlier, later): (Vec<_>, Vec<_>) =
+                chat.sent.into_iter().partition(|(_, at)| *at <= last_use);
+            let mut ids = chat.received;
+            if !chat.has_other_author {
+                if later.is_empty() || !has_later_holder(context, &address, last_use).await? {
+                    targets.push(DeletionTarget::Chat(with));
+                    continue;
+                }
+                ids.extend(earlier.into_iter().map(|(id, _)| id));
             }
+            targets.extend(ids.into_iter().map(DeletionTarget::Message));
         }
-        targets
+        Ok(targets)
     }
 }
 
@@ -185,7 +195,7 @@ impl<'a> RelayedMessages<'a> {
 fn is_invitation_of(message: &Stanza, person: &BareJid, identity: &RoomIdentity) -> bool {
     let Some(x) = message.child("x", ns::MUC_USER) else { return false };
     let is_person = |address: &str| {
-        identity.addresses.contains(address)
+        identity.addresses.contains_key(address)
             || Jid::parse(address).is_ok_and(|jid| jid.bare() == person.as_str())
     };
     let mut invitations = x.children().filter(|child| matches!(child.name(), "invite" | "decline"));

@@ -19,7 +19,9 @@ use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
 use super::authored_messages::rooms_of;
-use super::{files, reports};
+use super::files;
+use super::reports::{self, ReportEntry};
+use crate::cli::plural;
 use crate::limits::{WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
 use crate::log_pages::LogPages;
 use crate::{AdminContext, Caller, ControlError, OperationResult};
@@ -36,7 +38,7 @@ pub(super) async fn remove_room_messages(
 ) -> OperationResult<()> {
     let scope = context.scope(None, caller)?;
     context.send_command(account, EntityCommand::Describe).await?;
-    context.send_request(account, DisableAccount { reason: None }).await?;
+    context.send_request(account, DisableAccount { reason: None, cause: None }).await?;
     wait_for_outbox(context, account).await?;
     let rooms = rooms_of(context, caller, scope.as_deref(), account).await?;
     rooms::retract_messages(context, &rooms, account).await
@@ -52,12 +54,12 @@ pub(super) fn check_erasable(context: &AdminContext, account: &BareJid) -> Opera
     Ok(())
 }
 
-/// Erases a removed account from all that the caller may change.
+/// Erases a removed account from all that the caller may change. Returns the warning about the reports that this ends.
 pub(super) async fn erase_everywhere(
     context: &AdminContext,
     caller: &Caller,
     person: &BareJid,
-) -> OperationResult<()> {
+) -> OperationResult<Option<String>> {
     let scope = context.scope(None, caller)?;
     let scope = scope.as_deref();
     if context.administration.level() >= FormatLevel::NEWEST {
@@ -72,8 +74,16 @@ pub(super) async fn erase_everywhere(
     nodes::erase_from_all(context, caller, scope, person).await?;
     accounts::erase_from_all(context, caller, scope, person, &identities).await?;
     rooms::erase_from(context, &rooms, person).await?;
-    reports::dismiss_involving(context, person, scope).await?;
-    erase_files(context, person).await
+    erase_files(context, person).await?;
+    // This comes last, because only the attempt that dismisses a report can name it.
+    Ok(ended_reports_warning(&reports::dismiss_involving(context, person, scope).await?))
+}
+
+fn ended_reports_warning(ended: &[ReportEntry]) -> Option<String> {
+    let described: Vec<String> = ended.iter().map(ReportEntry::describe).collect();
+    (!ended.is_empty()).then(|| {
+        format!("the erasure has ended {}: {}", plural(ended.len(), "open report"), described.join("; "))
+    })
 }
 
 /// True if a name without an account was erased everywhere, or was removed before the server recorded that.

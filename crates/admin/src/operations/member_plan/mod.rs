@@ -1,9 +1,10 @@
 //! The plan for a change of the members of groups. Each operation that adds, removes or moves people makes one.
 //!
 //! Its input is the groups that some people have and get. It reads only those groups, and changes nothing until it is
-//! applied. `warnings.rs` finds its consequences, and `apply.rs` takes its steps.
+//! applied. `restrictions.rs` and `warnings.rs` find its consequences, and `apply.rs` takes its steps.
 
 mod apply;
+mod restrictions;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +15,6 @@ use stentor_xmpp::BareJid;
 use super::group_names::group_address;
 use super::user_groups::existing_group;
 use crate::{AdminContext, ControlError, OperationResult};
-
-pub(super) use warnings::check_warnings;
 
 /// Somebody in a plan.
 pub(super) enum PlannedPerson {

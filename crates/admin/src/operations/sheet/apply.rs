@@ -10,12 +10,12 @@ use stentor_entity_core::protocol::invitations::CreateInvitation;
 use super::current::{CurrentPeople, PersonState};
 use super::plan::SheetPlan;
 use super::rows::ListedPerson;
-use crate::inputs::{AccountJid, GroupJid};
+use crate::inputs::{AccountJid, DisableCause, GroupJid};
 use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONTROL_PAGE_ENTRIES_MAX};
+use crate::operations::enabling::enable_among_many;
 use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
 use crate::operations::invited_groups::group_reference;
-use crate::operations::user_batches::enable_unless_suspended;
 use crate::operations::{bulk, groups, profiles, users};
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
 
@@ -104,10 +104,11 @@ impl SheetImport<'_> {
         let mut ids = Vec::new();
         let mut ended = plan.missing.clone();
         for person in &plan.changed {
-            match person.current {
-                None => ids.extend(self.current.single_invitations.get(person.username()).cloned()),
-                Some(current) if !plan.is_invited(person) => ended.push(current),
-                Some(_) => {}
+            if !person.has_account() {
+                ids.extend(self.current.single_invitations.get(person.username()).cloned());
+            }
+            if !plan.is_invited(person) {
+                ended.extend(person.current);
             }
         }
         for person in ended {
@@ -122,7 +123,7 @@ impl SheetImport<'_> {
         Ok(())
     }
 
-    /// Stores the invitations. A person who has one keeps its link and its end, because it may be printed already.
+    /// Stores the invitations. A person who has a valid one keeps its link and its end, because it may be printed already.
     async fn invite(&self, invited: &[&ListedPerson<'_>], new_end: u64) -> OperationResult<()> {
         let ids: BTreeSet<&String> = invited.iter().flat_map(|person| &person.groups).collect();
         let mut references = HashMap::new();
@@ -139,9 +140,12 @@ impl SheetImport<'_> {
             self.report_progress("invitations", index, CONCURRENT_SHEET_CHANGES_MAX, invited.len());
             let mut requests = Vec::new();
             for person in batch {
-                let (token, ends) = match person.current.map(|current| &current.state) {
-                    Some(PersonState::Invited { token, ends, .. }) => (token.clone(), *ends),
-                    _ => (new_token()?, new_end),
+                let (token, ends, replaces) = match person.current.map(|current| &current.state) {
+                    Some(PersonState::Invited { id, is_expired: true, .. }) => {
+                        (new_token()?, new_end, Some(id.clone()))
+                    }
+                    Some(PersonState::Invited { token, ends, .. }) => (token.clone(), *ends, None),
+                    Some(PersonState::Account { .. }) | None => (new_token()?, new_end, None),
                 };
                 let groups: Vec<String> =
                     person.groups.iter().filter_map(|id| references.get(id).cloned()).collect();
@@ -155,6 +159,7 @@ impl SheetImport<'_> {
                     full_name: person.name(),
                     note: None,
                     keeps_token: true,
+                    replaces,
                 };
                 requests.push(self.context.send_request(&self.current.host, invitation));
             }
@@ -167,7 +172,10 @@ impl SheetImport<'_> {
         for (index, batch) in plan.returning.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
             self.report_progress("enabling", index, CONCURRENT_SHEET_CHANGES_MAX, plan.returning.len());
             let accounts = batch.iter().map(|person| AccountJid(person.jid.clone()));
-            try_join_all(accounts.map(|account| enable_unless_suspended(self.context, account))).await?;
+            try_join_all(
+                accounts.map(|account| enable_among_many(self.context, account, plan.options.only_leavers)),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -179,7 +187,12 @@ impl SheetImport<'_> {
             self.report_progress("disabling", index, CONCURRENT_SHEET_CHANGES_MAX, accounts.len());
             let mut requests = Vec::new();
             for jid in batch {
-                let disable = users::Disable { jid: jid.clone(), reason: None, force: false };
+                let disable = users::Disable {
+                    jid: jid.clone(),
+                    cause: Some(DisableCause::Left),
+                    reason: None,
+                    force: false,
+                };
                 requests.push(disable.run(self.context, self.caller));
             }
             try_join_all(requests).await?;

@@ -1,5 +1,6 @@
 //! Reads the people of a domain from the store: its accounts and invited people, with their names and groups.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
@@ -12,8 +13,8 @@ use stentor_xmpp::BareJid;
 
 use crate::limits::{SHEET_PEOPLE_MAX, TABLE_GROUPS_MAX, WALK_PAGE_SIZE};
 use crate::operations::group_names::{GroupLookup, group_address};
-use crate::operations::invitation_list::all_invitations;
 use crate::operations::invited_groups::{is_reference_to, stored_references};
+use crate::operations::invited_people::open_invitations;
 use crate::operations::user_groups::has_chosen_members;
 use crate::{AdminContext, ControlError, OperationResult};
 
@@ -42,23 +43,29 @@ pub(super) struct CurrentPerson {
 /// Whether a person has an account yet.
 pub(super) enum PersonState {
     Account {
-        is_disabled: bool,
-        /// True if a login provider has disabled it.
-        is_suspended: bool,
+        disabled: Option<DisabledRecord>,
         /// True if the person shows another name to contacts than the full name.
         has_own_nickname: bool,
     },
     /// An import has invited the person.
-    Invited { id: String, token: String, ends: u64 },
+    Invited { id: String, token: String, ends: u64, is_expired: bool },
 }
 
 impl CurrentPerson {
-    pub(super) fn is_disabled(&self) -> bool {
-        matches!(self.state, PersonState::Account { is_disabled: true, .. })
+    /// The record of a disabled account.
+    pub(super) fn disabled(&self) -> Option<&DisabledRecord> {
+        match &self.state {
+            PersonState::Account { disabled, .. } => disabled.as_ref(),
+            PersonState::Invited { .. } => None,
+        }
     }
 
-    pub(super) fn is_suspended(&self) -> bool {
-        matches!(self.state, PersonState::Account { is_suspended: true, .. })
+    pub(super) fn is_disabled(&self) -> bool {
+        self.disabled().is_some()
+    }
+
+    pub(super) fn has_expired_link(&self) -> bool {
+        matches!(self.state, PersonState::Invited { is_expired: true, .. })
     }
 
     pub(super) fn is_invited(&self) -> bool {
@@ -83,7 +90,9 @@ impl CurrentPeople {
             single_invitations: BTreeMap::new(),
         };
         // The invitations are read first, so that somebody who uses one meanwhile is not missed.
-        let invitations = all_invitations(context, &list.host, None).await?;
+        let mut invitations = open_invitations(context, &list.host).await?;
+        // A member of 0.4.0 keeps the expired invitation that a new one replaces.
+        invitations.sort_by_key(|invitation| Reverse(invitation.ends));
         list.read_accounts(context).await?;
         list.read_members(context).await?;
         for invitation in invitations {
@@ -149,7 +158,7 @@ impl CurrentPeople {
             self.single_invitations.insert(username, id);
             return;
         };
-        let state = PersonState::Invited { id, token, ends };
+        let state = PersonState::Invited { id, token, ends, is_expired: ends <= AdminContext::now() };
         self.people.entry(username).or_insert(CurrentPerson { jid, name: full_name, groups, state });
     }
 
@@ -189,9 +198,7 @@ async fn read_account(
         Some(QueryResult::Record(Some(record))) => Some(DisabledRecord::recover(&record.value)),
         _ => None,
     };
-    let is_disabled = disabled.is_some();
-    let is_suspended = disabled.as_ref().is_some_and(DisabledRecord::is_suspension);
-    let is_deleted = disabled.is_some_and(|disabled| disabled.deletion.is_some());
+    let is_deleted = disabled.as_ref().is_some_and(|disabled| disabled.deletion.is_some());
     let Some(ProfileSummary { full_name, nickname, .. }) = ProfileSummary::read(results) else {
         return Ok(None);
     };
@@ -200,7 +207,7 @@ async fn read_account(
         jid: jid.clone(),
         name: full_name.or(nickname),
         groups: BTreeSet::new(),
-        state: PersonState::Account { is_disabled, is_suspended, has_own_nickname },
+        state: PersonState::Account { disabled, has_own_nickname },
     };
     Ok(Some((person, is_deleted)))
 }

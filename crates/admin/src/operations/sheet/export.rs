@@ -16,7 +16,8 @@ use crate::{
 
 /// Export the people of a domain as CSV, with their names and groups
 ///
-/// The list has the accounts that are not disabled, and the people whom an import has invited.
+/// The list has the accounts that are not disabled, and the people whom an import has invited, also if
+/// their links have expired.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Export {

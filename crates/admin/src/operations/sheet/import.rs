@@ -26,6 +26,7 @@ pub const DEFAULT_DAYS: u16 = 30;
 ///
 /// The file needs a header row with the column `Username` or `Name`. The columns `Groups` and `Password` are
 /// optional. People get the names and groups of their rows, and new people without a password get an invitation.
+/// An invited person whose link has expired gets a new one.
 /// Nothing changes until you repeat the import with the code of its preview.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -45,6 +46,10 @@ pub struct Import {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub enable_listed: bool,
+    /// Of those, enable only the people who have left. Suspended and banned accounts stay so
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_leavers: bool,
     /// Days until new invitations expire
     #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
     #[serde(default = "days")]
@@ -76,7 +81,7 @@ impl Operation for Import {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<SheetReport> {
-        let Self { file, host, disable_missing, enable_listed, days, apply: code } = self;
+        let Self { file, host, disable_missing, enable_listed, only_leavers, days, apply: code } = self;
         let host = context.scope(host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         context.require_open(&host)?;
         let sheet =
@@ -93,7 +98,7 @@ impl Operation for Import {
             caller,
             &current,
             &sheet,
-            SheetOptions { disable_missing, enable_listed },
+            SheetOptions { disable_missing, enable_listed, only_leavers },
         )
         .await?;
         let mut report = plan.report(&current)?;

@@ -8,18 +8,18 @@ use stentor_entity_core::groups::MemberState;
 use stentor_jobs::health::summarize_names;
 
 use super::current::{CurrentPeople, CurrentPerson};
-use super::report::{SheetMove, SheetNewcomer, SheetPerson, SheetRename, SheetReport};
 use super::rows::{ListedPerson, RowReader};
 use crate::cli::plural;
+use crate::inputs::DisableCause;
 use crate::limits::{
-    BAD_ROWS_MAX, INVITATION_GROUPS_MAX, SHEET_MISSING_QUIET_MAX, SHEET_MISSING_QUIET_PERCENT_MAX,
-    WALK_PAGE_SIZE,
+    INVITATION_GROUPS_MAX, SHEET_MISSING_QUIET_MAX, SHEET_MISSING_QUIET_PERCENT_MAX, WALK_PAGE_SIZE,
 };
 use crate::operations::account_sheet::AccountSheet;
 use crate::operations::bulk::{BadRow, check_password, password_warning};
+use crate::operations::consequences::{Consequence, ConsequenceKind};
+use crate::operations::enabling;
 use crate::operations::invitations::check_name_registrable;
 use crate::operations::member_plan::{MemberChange, MemberPlan, PlannedPerson};
-use crate::operations::user_batches::reason_warnings;
 use crate::operations::users::spelling_warning;
 use crate::{AdminContext, Caller, ControlErrorKind, OperationResult};
 
@@ -36,10 +36,13 @@ pub(super) struct SheetPlan<'a> {
     /// The names of the groups to create, by id.
     pub(super) new_groups: BTreeMap<String, String>,
     rules: SignupRules,
-    options: SheetOptions,
-    unchanged: u64,
-    warnings: Vec<String>,
-    bad: Vec<BadRow>,
+    pub(super) options: SheetOptions,
+    pub(super) unchanged: u64,
+    /// The gravest come first.
+    pub(super) consequences: Vec<Consequence>,
+    /// The warnings that belong to no consequence.
+    pub(super) warnings: Vec<String>,
+    pub(super) bad: Vec<BadRow>,
 }
 
 /// The options by which an import disables and enables accounts.
@@ -47,6 +50,7 @@ pub(super) struct SheetPlan<'a> {
 pub(super) struct SheetOptions {
     pub(super) disable_missing: bool,
     pub(super) enable_listed: bool,
+    pub(super) only_leavers: bool,
 }
 
 /// How people get an account at a domain.
@@ -88,6 +92,7 @@ impl<'a> SheetPlan<'a> {
             new_groups: BTreeMap::new(),
             rules: SignupRules::of_domain(context, current.host.as_str()),
             unchanged: 0,
+            consequences: Vec::new(),
             warnings: Vec::new(),
             bad: Vec::new(),
         };
@@ -124,8 +129,9 @@ impl<'a> SheetPlan<'a> {
                 plan.unchanged += 1;
             }
         }
-        let returning: Vec<_> = plan.returning.iter().map(|person| &person.jid).collect();
-        plan.warnings.extend(reason_warnings(context, &returning).await?);
+        let returning = plan.returning.iter().filter_map(|person| Some((&person.jid, person.disabled()?)));
+        plan.consequences = enabling::consequences(returning);
+        plan.consequences.extend(plan.matches_by_name());
         plan.check_changes(context, caller, current).await?;
         let absent = current.people.iter().filter(|(username, _)| !reader.lines.contains_key(*username));
         let absent = absent.map(|(_, person)| person).filter(|person| !person.is_disabled()).collect();
@@ -134,7 +140,9 @@ impl<'a> SheetPlan<'a> {
         plan.members = MemberPlan::new(context, current.host.as_str(), plan.member_changes(current)).await?;
         plan.members.name_new_groups(&plan.new_groups);
         plan.members.check_sizes()?;
-        plan.warnings.extend(plan.members.warnings(context).await?);
+        plan.consequences.extend(plan.members.restriction_changes(context).await?);
+        plan.consequences.sort_by_key(|consequence| consequence.kind);
+        plan.warnings.extend(plan.members.group_warnings(context).await?);
         plan.warn_about_new_groups(current);
         plan.bad.sort_by_key(|row| row.line);
         Ok(plan)
@@ -147,7 +155,31 @@ impl<'a> SheetPlan<'a> {
 
     /// True if a row for this person enables their account. It does not overrule a login provider.
     fn enables(&self, person: &CurrentPerson) -> bool {
-        self.options.enable_listed && person.is_disabled() && !person.is_suspended()
+        let Some(disabled) = person.disabled() else { return false };
+        let is_leaver = DisableCause::from(disabled.cause()) == DisableCause::Left;
+        self.options.enable_listed && !disabled.is_by_provider() && (is_leaver || !self.options.only_leavers)
+    }
+
+    /// The existing people whom rows without a username change.
+    fn matches_by_name(&self) -> Option<Consequence> {
+        let matched: Vec<&ListedPerson<'_>> = self
+            .changed
+            .iter()
+            .filter(|person| person.current.is_some() && person.row.name.is_empty())
+            .collect();
+        let rows: Vec<String> =
+            matched.iter().map(|person| format!("line {} ({})", person.row.line, person.jid)).collect();
+        let warning = format!(
+            "the file changes existing people by their names alone, in {}: {}. If a row is for a new person with the \
+             same name, give it a username of its own",
+            plural(rows.len(), "row"),
+            summarize_names(&rows)
+        );
+        let people = matched.iter().map(|person| (None, person.jid.to_string()));
+        Some(Consequence {
+            warning: Some(warning),
+            ..Consequence::new(ConsequenceKind::MatchedByName, people)?
+        })
     }
 
     fn warn_about_rows(
@@ -157,28 +189,30 @@ impl<'a> SheetPlan<'a> {
         listed: &[ListedPerson<'_>],
     ) {
         let mut unused_passwords = 0;
-        let mut matched_by_name = 0;
         for person in listed {
             let line = person.row.line;
             let jid = &person.jid;
             if !person.has_account() {
                 let warning = password_warning(context, &person.row.password);
                 self.warnings.extend(warning.map(|warning| format!("line {line}: {warning}")));
+                if current.single_invitations.contains_key(person.username()) {
+                    self.warnings
+                        .push(format!("line {line}: the earlier invitation for {jid} stops working"));
+                }
             }
             let Some(known) = person.current else {
                 if !self.is_invited(person) {
                     self.warnings
                         .extend(spelling_warning(jid).map(|warning| format!("line {line}: {warning}")));
                 }
-                if current.single_invitations.contains_key(person.username()) {
-                    self.warnings
-                        .push(format!("line {line}: the earlier invitation for {jid} stops working"));
-                }
                 continue;
             };
-            if known.is_disabled() && !self.enables(known) {
+            if let Some(disabled) = known.disabled()
+                && !self.enables(known)
+            {
+                let why = DisableCause::from(disabled.cause()).describe(disabled.reason.as_deref());
                 self.warnings.push(format!(
-                    "line {line}: {jid} is disabled, and stays so until you enable the account"
+                    "line {line}: {jid} is disabled, and stays so until you enable the account ({why})"
                 ));
             }
             if !person.row.password.is_empty() {
@@ -190,21 +224,11 @@ impl<'a> SheetPlan<'a> {
                     unused_passwords += 1;
                 }
             }
-            if person.row.name.is_empty() && (person.is_changed() || self.enables(known)) {
-                matched_by_name += 1;
-            }
         }
         if unused_passwords > 0 {
             let rows = plural(unused_passwords, "row");
             self.warnings.push(format!(
                 "accounts that exist keep their passwords, so the password is not used in {rows}"
-            ));
-        }
-        if matched_by_name > 0 {
-            self.warnings.push(format!(
-                "the file changes existing people by their names alone, in {}. If a row is for a new person with the \
-                 same name, give it a username of its own",
-                plural(matched_by_name, "row")
             ));
         }
     }
@@ -384,56 +408,6 @@ impl<'a> SheetPlan<'a> {
                 summarize_names(&names)
             ));
         }
-    }
-
-    fn group_name(&self, current: &CurrentPeople, id: &str) -> String {
-        let stored = current.groups.get(id).map(|head| &head.name);
-        stored.or(self.new_groups.get(id)).cloned().unwrap_or_default()
-    }
-
-    /// The plan as its preview.
-    pub(super) fn report(&self, current: &CurrentPeople) -> OperationResult<SheetReport> {
-        let mut report = SheetReport {
-            host: current.host.to_string(),
-            new_groups: self.new_groups.values().cloned().collect(),
-            unchanged: self.unchanged,
-            warnings: self.warnings.clone(),
-            bad_rows: self.bad.len() as u64,
-            bad: self.bad.iter().take(BAD_ROWS_MAX).cloned().collect(),
-            ..SheetReport::default()
-        };
-        let name_of = |id: &String| self.group_name(current, id);
-        for listed in &self.changed {
-            let person = SheetPerson { jid: listed.jid.to_string(), name: listed.name() };
-            let is_invited = self.is_invited(listed);
-            let known = match listed.current {
-                Some(known) if listed.has_account() || is_invited => known,
-                _ => {
-                    let groups = listed.groups.iter().map(name_of).collect();
-                    report.added.push(SheetNewcomer { person, groups, is_invited });
-                    continue;
-                }
-            };
-            if listed.new_name.is_some() {
-                report.renamed.push(SheetRename { person: person.clone(), old_name: known.name.clone() });
-            }
-            if listed.is_moved() {
-                let leaves = listed.left_groups().map(name_of).collect();
-                let joins = listed.joined_groups().map(name_of).collect();
-                report.moved.push(SheetMove { person, leaves, joins });
-            }
-        }
-        for missing in &self.missing {
-            let list = if missing.is_invited() { &mut report.uninvited } else { &mut report.disabled };
-            list.push(SheetPerson { jid: missing.jid.to_string(), name: missing.name.clone() });
-        }
-        for returning in &self.returning {
-            report.enabled.push(SheetPerson { jid: returning.jid.to_string(), name: returning.name.clone() });
-        }
-        if self.bad.is_empty() {
-            report.code = Some(report.digest()?);
-        }
-        Ok(report)
     }
 }
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::operations::bulk::BadRow;
+use crate::operations::consequences::{Consequence, ConsequenceKind};
 use crate::{ControlError, OperationResult};
 
 /// The changes that a spreadsheet makes to the list of people. No list of people in it is shortened.
@@ -33,6 +34,9 @@ pub struct SheetReport {
     pub new_groups: Vec<String>,
     /// The number of rows that change nothing.
     pub unchanged: u64,
+    /// The effects on people that the file does not show, the gravest first. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consequences: Vec<Consequence>,
     /// The warnings. They do not stop the import.
     pub warnings: Vec<String>,
     /// The number of bad rows. A file with one changes nothing.
@@ -48,6 +52,10 @@ pub struct SheetPerson {
     pub jid: String,
     /// The person's name.
     pub name: Option<String>,
+    /// The `kind` of each of the report's `consequences` that concerns the person. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<String>")]
+    pub consequences: Vec<ConsequenceKind>,
 }
 
 /// A person who is added.
@@ -60,6 +68,9 @@ pub struct SheetNewcomer {
     pub groups: Vec<String>,
     /// True if the person gets an invitation, and false for an account.
     pub is_invited: bool,
+    /// True if the person was invited before, by a link that has expired. Omitted otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_expired_link: bool,
 }
 
 /// A person who gets another name.
@@ -91,20 +102,27 @@ impl SheetPerson {
             None => self.jid.clone(),
         }
     }
+
+    /// The line for a change of the person: `verb`, the person, `details`, and each consequence in brackets.
+    fn line(&self, verb: &str, details: &str) -> String {
+        let consequences: String =
+            self.consequences.iter().map(|kind| format!(" [{}]", kind.phrase())).collect();
+        format!("{verb} {}{details}{consequences}", self.describe())
+    }
 }
 
 impl SheetReport {
+    /// The person of each change.
+    pub fn people(&self) -> impl Iterator<Item = &SheetPerson> {
+        let added = self.added.iter().map(|added| &added.person);
+        let renamed = self.renamed.iter().map(|renamed| &renamed.person);
+        let moved = self.moved.iter().map(|moved| &moved.person);
+        added.chain(renamed).chain(moved).chain(&self.disabled).chain(&self.enabled).chain(&self.uninvited)
+    }
+
     /// True if the import changes anything.
     pub fn has_changes(&self) -> bool {
-        let people = [
-            self.added.len(),
-            self.renamed.len(),
-            self.moved.len(),
-            self.disabled.len(),
-            self.enabled.len(),
-            self.uninvited.len(),
-        ];
-        people.into_iter().any(|count| count > 0)
+        self.people().next().is_some()
     }
 
     /// A short hash of everything that the report shows.
@@ -118,26 +136,20 @@ impl SheetReport {
         let list = |groups: &[String]| if groups.is_empty() { "-".to_owned() } else { groups.join("; ") };
         let mut lines: Vec<String> =
             self.new_groups.iter().map(|name| format!("create the group {name}")).collect();
-        for SheetNewcomer { person, groups, is_invited } in &self.added {
+        for SheetNewcomer { person, groups, is_invited, has_expired_link } in &self.added {
             let verb = if *is_invited { "invite" } else { "create" };
-            lines.push(format!("{verb} {}, groups: {}", person.describe(), list(groups)));
+            let expired = if *has_expired_link { ", whose link has expired" } else { "" };
+            lines.push(person.line(verb, &format!("{expired}, groups: {}", list(groups))));
         }
         for SheetRename { person, old_name } in &self.renamed {
-            lines.push(format!("rename {}, was: {}", person.describe(), old_name.as_deref().unwrap_or("-")));
+            lines.push(person.line("rename", &format!(", was: {}", old_name.as_deref().unwrap_or("-"))));
         }
         for SheetMove { person, leaves, joins } in &self.moved {
-            lines.push(format!(
-                "move {}, leaves: {}, joins: {}",
-                person.describe(),
-                list(leaves),
-                list(joins)
-            ));
+            lines.push(person.line("move", &format!(", leaves: {}, joins: {}", list(leaves), list(joins))));
         }
-        lines.extend(self.enabled.iter().map(|person| format!("enable {}", person.describe())));
-        lines.extend(self.disabled.iter().map(|person| format!("disable {}", person.describe())));
-        lines.extend(
-            self.uninvited.iter().map(|person| format!("delete the invitation of {}", person.describe())),
-        );
+        lines.extend(self.enabled.iter().map(|person| person.line("enable", "")));
+        lines.extend(self.disabled.iter().map(|person| person.line("disable", "")));
+        lines.extend(self.uninvited.iter().map(|person| person.line("delete the invitation of", "")));
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.extend(self.bad.iter().map(BadRow::describe));
         lines.push(format!(

@@ -55,7 +55,10 @@ impl ListedPerson<'_> {
 
     pub(super) fn is_changed(&self) -> bool {
         let gets_password = !self.has_account() && !self.row.password.is_empty();
-        self.current.is_none() || gets_password || self.new_name.is_some() || self.is_moved()
+        self.current.is_none_or(CurrentPerson::has_expired_link)
+            || gets_password
+            || self.new_name.is_some()
+            || self.is_moved()
     }
 
     /// True if the person has an account before the import.

@@ -94,21 +94,26 @@ async fn joinable_groups(request: &ConsoleRequest, host: &str) -> OperationResul
 
 /// Creates the invitation, and shows its link. After an error, shows the form again.
 pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> OperationResult<FormResponse> {
-    let InvitationDetails { uri, url, days } = match invite(request, values).await {
+    let invitation = match invite(request, values).await {
         Ok(invitation) => invitation,
         Err(error) => {
             return Ok((error_status(&error), page(request, values, Some(error_notice(&error))).await?));
         }
     };
-    let link = url.unwrap_or(uri);
     let mut page = empty_page();
-    page.add(SecretCard {
+    page.add(link_card(invitation, "It is shown only once."));
+    Ok((StatusCode::OK, page))
+}
+
+/// The card with the link of a new invitation. `remark` says whether it can be seen again.
+pub(super) fn link_card(InvitationDetails { uri, url, days }: InvitationDetails, remark: &str) -> SecretCard {
+    let link = url.unwrap_or(uri);
+    SecretCard {
         title: "Send this link",
-        hint: format!("It is shown only once. It works once, within {}.", count(days.into(), "day")),
+        hint: format!("{remark} It works once, within {}.", count(days.into(), "day")),
         code: qr::svg(&link),
         secret: link,
-    });
-    Ok((StatusCode::OK, page))
+    }
 }
 
 async fn invite(request: &ConsoleRequest, values: &FormValues) -> OperationResult<InvitationDetails> {
@@ -122,6 +127,7 @@ async fn invite(request: &ConsoleRequest, values: &FormValues) -> OperationResul
         groups: groups.map_err(|_| ControlError::bad_request("choose the groups from the list"))?,
         days: parse_days(values, invitations::DEFAULT_DAYS)?,
         note: text("note"),
+        renew: false,
     };
     request.call(&input).await
 }

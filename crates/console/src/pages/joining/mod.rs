@@ -5,7 +5,9 @@
 mod invitation_deletion;
 mod invitation_form;
 mod invitation_list;
+mod invitation_renewal;
 mod invitation_slips;
+mod sheet_consequences;
 mod sheet_form;
 mod sheet_preview;
 
@@ -14,7 +16,7 @@ use stentor_admin::operations::invitation_list::Revoke;
 use stentor_admin::operations::{invitation_links, invitations, sheet};
 use stentor_admin::{ControlError, Operation, OperationEntry, OperationResult};
 
-pub(super) use invitation_list::invitation_list;
+pub(super) use invitation_list::{invitation_list, invited_table};
 pub(super) use sheet_form::spreadsheet;
 
 use crate::forms::FormOutcome;
@@ -22,6 +24,7 @@ use crate::layout::{error_page, error_status};
 use crate::request::{ConsoleRequest, FormValues};
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, address};
 use crate::wording::error_text;
+use invitation_renewal::RENEW_FIELD;
 
 const INVITE: &str = invitations::Invite::METADATA.name;
 const REVOKE: &str = Revoke::METADATA.name;
@@ -35,6 +38,9 @@ pub(crate) async fn show_form(
     may_run: bool,
 ) -> OperationResult<Option<ConsolePage>> {
     Ok(match entry.metadata.name {
+        INVITE if request.query.contains(RENEW_FIELD) => {
+            Some(invitation_renewal::page(request, &request.query, None))
+        }
         INVITE => Some(invitation_form::page(request, &request.query, None).await?),
         REVOKE => invitation_deletion::page(request),
         LINKS => Some(invitation_slips::page(request, may_run).await?),
@@ -50,6 +56,7 @@ pub(crate) async fn submit_form(
     values: &FormValues,
 ) -> Option<FormOutcome> {
     let result = match entry.metadata.name {
+        INVITE if values.contains(RENEW_FIELD) => Ok(invitation_renewal::submit(request, values).await),
         INVITE => invitation_form::submit(request, values).await,
         IMPORT => Ok(sheet_form::submit(request, values).await),
         _ => return None,

@@ -1,14 +1,17 @@
 //! The changes of an imported spreadsheet, before and after they are made.
 
-use askama::Template;
-use stentor_admin::operations::sheet::{SheetPerson, SheetReport};
+use std::collections::HashSet;
 
+use askama::Template;
+use stentor_admin::operations::sheet::{SheetNewcomer, SheetPerson, SheetReport};
+
+use super::sheet_consequences::{self, ConsequenceCard, RowOrder};
 use super::slips_link;
 use crate::humanize::{count, number, sentence};
 use crate::pages::SPREADSHEET;
 use crate::request::{ConsoleRequest, FormValues};
 use crate::view::{
-    ConsolePage, NoticeBox, PageLink, PropertyCard, StatusTone, TableCard, TableCell, address,
+    ConsolePage, NoticeBox, PageLink, PropertyCard, StatusTone, TableCard, TableCell, TableRow, address,
 };
 
 /// The button that sends the previewed form again, with the preview's code.
@@ -44,20 +47,21 @@ pub(super) fn page(request: &ConsoleRequest, values: &FormValues, report: &Sheet
         }
         (true, true) => NoticeBox::new(StatusTone::Good, "The changes below are made."),
     });
-    page.add(sums(report));
-    if !report.warnings.is_empty() {
-        let mut warnings = TableCard::new("Warnings", &["Warning"], "");
-        for warning in &report.warnings {
-            warnings.add(vec![TableCell::text(sentence(warning))], []);
-        }
+    let order = RowOrder::new(report);
+    if let Some(card) = ConsequenceCard::new(report, &order) {
+        page.add(card);
+    }
+    let warnings = other_warnings(report);
+    if !warnings.rows.is_empty() {
         page.add(warnings);
     }
+    page.add(sums(report));
     if report.is_applied && report.added.iter().any(|added| added.is_invited) {
         page.set_actions([slips_link(request, &report.host).map(PageLink::main)]);
     }
     if report.has_changes() && !report.is_applied {
         let mut hidden = Vec::from(
-            ["file", "disable_missing", "enable_listed", "days"]
+            ["file", "disable_missing", "enable_listed", "only_leavers", "days"]
                 .map(|name| (name, values.get(name).to_owned())),
         );
         hidden.push(("host", report.host.clone()));
@@ -66,12 +70,23 @@ pub(super) fn page(request: &ConsoleRequest, values: &FormValues, report: &Sheet
         let is_dangerous = !report.disabled.is_empty() || !report.uninvited.is_empty();
         page.add(ApplyForm { hidden, is_dangerous, back });
     }
-    for table in changes(report) {
+    for table in changes(report, &order) {
         if !table.rows.is_empty() {
             page.add(table);
         }
     }
     page
+}
+
+/// The warnings that the card of the consequences does not stand for.
+fn other_warnings(report: &SheetReport) -> TableCard {
+    let shown: HashSet<&String> =
+        report.consequences.iter().flat_map(|consequence| &consequence.warning).collect();
+    let mut table = TableCard::new("Warnings", &["Warning"], "");
+    for warning in report.warnings.iter().filter(|warning| !shown.contains(warning)) {
+        table.add(vec![TableCell::text(sentence(warning))], []);
+    }
+    table
 }
 
 fn bad_rows(report: &SheetReport) -> TableCard {
@@ -116,43 +131,75 @@ fn person_cell(person: &SheetPerson) -> TableCell {
     }
 }
 
-/// A table for each kind of change, the gravest first.
-fn changes(report: &SheetReport) -> [TableCard; 7] {
-    let lines = |names: &[String]| TableCell::text(names.join("\n"));
-    let people = |title: &str, people: &[SheetPerson]| {
-        let mut table = TableCard::new(title, &["Person"], "");
-        for person in people {
-            table.add(vec![person_cell(person)], []);
+/// Makes the tables of people. Those with consequences come first in each.
+struct PeopleTables<'a> {
+    order: &'a RowOrder<'a>,
+    /// The anchors that a row has already.
+    anchors: HashSet<String>,
+}
+
+impl PeopleTables<'_> {
+    /// `rows` has each person with the cells of the `columns` after the first.
+    fn table<'a>(
+        &mut self,
+        title: &str,
+        columns: &[&str],
+        rows: impl Iterator<Item = (&'a SheetPerson, Vec<TableCell>)>,
+    ) -> TableCard {
+        let mut rows: Vec<_> = rows.collect();
+        rows.sort_by_key(|(person, _)| self.order.position(&person.jid));
+        let mut table = TableCard::new(title, columns, "");
+        let has_consequences = rows.iter().any(|(person, _)| !person.consequences.is_empty());
+        if has_consequences {
+            table.columns.push("Consequence".to_owned());
+        }
+        for (person, mut cells) in rows {
+            cells.insert(0, person_cell(person));
+            if has_consequences {
+                cells.push(sheet_consequences::cell(person));
+            }
+            let anchor = self.order.anchor(&person.jid).filter(|anchor| self.anchors.insert(anchor.clone()));
+            table.rows.push(TableRow { anchor, cells, actions: Vec::new() });
         }
         table
-    };
+    }
+
+    fn list(&mut self, title: &str, people: &[SheetPerson]) -> TableCard {
+        self.table(title, &["Person"], people.iter().map(|person| (person, Vec::new())))
+    }
+}
+
+/// A table for each kind of change, the gravest first.
+fn changes(report: &SheetReport, order: &RowOrder<'_>) -> [TableCard; 7] {
+    let lines = |names: &[String]| TableCell::text(names.join("\n"));
     let mut groups = TableCard::new("New groups", &["Group"], "");
     for name in &report.new_groups {
         groups.add(vec![TableCell::text(name)], []);
     }
-    let mut renamed = TableCard::new("Renamed", &["Person", "Name before"], "");
-    for rename in &report.renamed {
-        renamed.add(
-            vec![person_cell(&rename.person), TableCell::text(rename.old_name.clone().unwrap_or_default())],
-            [],
-        );
-    }
-    let mut added = TableCard::new("Added", &["Person", "Groups", "Gets"], "");
-    for newcomer in &report.added {
-        let gets = TableCell::text(if newcomer.is_invited { "an invitation" } else { "an account" });
-        added.add(vec![person_cell(&newcomer.person), lines(&newcomer.groups), gets], []);
-    }
-    let mut moved = TableCard::new("Moved", &["Person", "Leaves", "Joins"], "");
-    for change in &report.moved {
-        moved.add(vec![person_cell(&change.person), lines(&change.leaves), lines(&change.joins)], []);
-    }
+    let renamed = report.renamed.iter();
+    let renamed = renamed
+        .map(|rename| (&rename.person, vec![TableCell::text(rename.old_name.clone().unwrap_or_default())]));
+    let added = report
+        .added
+        .iter()
+        .map(|newcomer| (&newcomer.person, vec![lines(&newcomer.groups), access_cell(newcomer)]));
+    let moved =
+        report.moved.iter().map(|change| (&change.person, vec![lines(&change.leaves), lines(&change.joins)]));
+    let mut tables = PeopleTables { order, anchors: HashSet::new() };
+    // A link leads to the row that shows the most.
+    let moved = tables.table("Moved", &["Person", "Leaves", "Joins"], moved);
     [
-        people("Disabled", &report.disabled),
-        people("Invitations deleted", &report.uninvited),
-        people("Enabled", &report.enabled),
+        tables.list("Disabled", &report.disabled),
+        tables.list("Invitations deleted", &report.uninvited),
+        tables.list("Enabled", &report.enabled),
         groups,
-        renamed,
-        added,
+        tables.table("Renamed", &["Person", "Name before"], renamed),
+        tables.table("Added", &["Person", "Groups", "Gets"], added),
         moved,
     ]
+}
+
+fn access_cell(newcomer: &SheetNewcomer) -> TableCell {
+    let cell = TableCell::text(if newcomer.is_invited { "an invitation" } else { "an account" });
+    cell.with_note(if newcomer.has_expired_link { "The earlier link has expired." } else { "" })
 }

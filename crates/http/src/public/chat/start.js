@@ -9,7 +9,8 @@ const KICKED = "307";
 // Members may see each other's addresses, because end-to-end encryption needs them.
 const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
 
-const { domain, url, websocket, other_names: otherNames } = await (await fetch("settings.json")).json();
+const settings = await (await fetch("settings.json")).json();
+const { domain, url, websocket, other_names: otherNames, account_disabled: disabledText } = settings;
 const folder = new URL(".", import.meta.url).pathname;
 // A picture from elsewhere stays a link. Loading it would tell that site the reader's address.
 const ownHosts = [new URL(url).hostname, ...otherNames];
@@ -222,6 +223,16 @@ function reloadAfterRefusal(api) {
   }));
 }
 
+// Converse takes each refused login for a wrong password. The server sends `account-disabled` only after the right one.
+function explainDisabledAccount() {
+  const { prototype } = Strophe.Connection;
+  const { _changeConnectStatus: changeStatus } = prototype;
+  prototype._changeConnectStatus = function (status, condition, element) {
+    const isDisabled = status === Strophe.Status.AUTHFAIL && element?.getElementsByTagName("account-disabled").length > 0;
+    return changeStatus.call(this, status, isDisabled ? disabledText : condition, element);
+  };
+}
+
 // A restriction or a block takes the user out of a room as if they had left, with no status code. Converse then still shows them in it.
 function showRemovals(_api, { exports }) {
   const { prototype } = exports.MUC;
@@ -237,7 +248,8 @@ converse.plugins.add("stentor", {
   initialize() {
     const adaptations = [
       showDomain, makeRoomsPrivate, searchOwnRooms, createChatsOnce, keepInvitationsOutOfChats, ignoreServerAsContact,
-      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames, reloadAfterRefusal, showRemovals,
+      showMembersOnce, dropFormerContacts, omitKeyZero, refreshNames, followBookmarks, preferNames, reloadAfterRefusal,
+      explainDisabledAccount, showRemovals,
     ];
     for (const adapt of adaptations) adapt(this._converse.api, this._converse);
   },

@@ -65,6 +65,7 @@ account-title = حسابك
 account-log-in = تسجيل الدخول
 account-log-out = تسجيل الخروج
 account-wrong = العنوان أو كلمة المرور غير صحيحة.
+account-disabled = هذا الحساب معطّل. تواصل مع المسؤول.
 account-wrong-password = كلمة المرور الحالية غير صحيحة.
 account-refused = لم تنجح العملية. لم يتغير شيء.
 account-saved = حُفظ التغيير

@@ -65,6 +65,7 @@ account-title = Ihr Konto
 account-log-in = Anmelden
 account-log-out = Abmelden
 account-wrong = Die Adresse oder das Passwort ist falsch.
+account-disabled = Dieses Konto ist deaktiviert. Wenden Sie sich an einen Administrator.
 account-wrong-password = Das aktuelle Passwort ist falsch.
 account-refused = Das hat nicht geklappt. Nichts wurde geändert.
 account-saved = Die Änderung ist gespeichert

@@ -77,6 +77,7 @@ account-title = Your account
 account-log-in = Log in
 account-log-out = Log out
 account-wrong = The address or the password is wrong.
+account-disabled = This account is disabled. Ask your administrator.
 account-wrong-password = The current password is wrong.
 account-refused = That did not work. Nothing was changed.
 account-saved = The change is saved

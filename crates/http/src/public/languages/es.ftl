@@ -65,6 +65,7 @@ account-title = Tu cuenta
 account-log-in = Entrar
 account-log-out = Salir
 account-wrong = La dirección o la contraseña es incorrecta.
+account-disabled = Esta cuenta está desactivada. Consulta a tu administrador.
 account-wrong-password = La contraseña actual es incorrecta.
 account-refused = No ha funcionado. No se ha cambiado nada.
 account-saved = El cambio se ha guardado

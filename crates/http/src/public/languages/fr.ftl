@@ -65,6 +65,7 @@ account-title = Votre compte
 account-log-in = Se connecter
 account-log-out = Se déconnecter
 account-wrong = L’adresse ou le mot de passe est incorrect.
+account-disabled = Ce compte est désactivé. Contactez votre administrateur.
 account-wrong-password = Le mot de passe actuel est incorrect.
 account-refused = Cela n’a pas fonctionné. Rien n’a été modifié.
 account-saved = La modification est enregistrée

@@ -65,6 +65,7 @@ account-title = Ваш аккаунт
 account-log-in = Войти
 account-log-out = Выйти
 account-wrong = Неверный адрес или пароль.
+account-disabled = Эта учётная запись отключена. Обратитесь к администратору.
 account-wrong-password = Текущий пароль неверен.
 account-refused = Не получилось. Ничего не изменено.
 account-saved = Изменение сохранено

@@ -4,9 +4,7 @@ use stentor_engine::{Collection, CommandReply, EntityCommand};
 use stentor_entity_core::DomainState;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::accounts::{
-    DisableAccount, EnableUnlessSuspended, SetRole, SuspendAccount,
-};
+use stentor_entity_core::protocol::accounts::{DisableAccount, EnableIfAllowed, SetRole, SuspendAccount};
 use stentor_scenarios::{SENDERS_RETENTION_SECONDS, Scenario};
 
 const A: &str = "alice@a.example/x";
@@ -168,8 +166,8 @@ fn moderator_does_not_enable_a_suspended_account() {
         let reply = scenario.command("alice@a.example", EntityCommand::Request(request));
         matches!(reply, CommandReply::Response(response) if response.is_error())
     };
-    assert!(!is_refused(DisableAccount { reason: None }.to_iq()));
-    assert!(!is_refused(EnableUnlessSuspended {}.to_iq()));
+    assert!(!is_refused(DisableAccount { reason: None, cause: None }.to_iq()));
+    assert!(!is_refused(EnableIfAllowed { only_leaver: false }.to_iq()));
     assert!(!is_refused(SuspendAccount { reason: None }.to_iq()));
-    assert!(is_refused(EnableUnlessSuspended {}.to_iq()));
+    assert!(is_refused(EnableIfAllowed { only_leaver: false }.to_iq()));
 }

@@ -73,7 +73,7 @@ fn privileged_component_sends_messages_for_users() {
 fn blocking_and_disabling_also_stop_the_component() {
     let block =
         "<iq type='set' id='b'><block xmlns='urn:xmpp:blocking'><item jid='bob@b.example'/></block></iq>";
-    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None };
+    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None, cause: None };
     for is_disabled in [false, true] {
         let mut scenario = new_scenario(ComponentPrivileges::BRIDGE);
         scenario.component_connects("irc.a.example");
@@ -166,7 +166,7 @@ fn component_publishes_at_the_pubsub_service_for_an_active_user() {
         assert!(got.contains("type='result'") && !got.contains("type='error'"), "{action}: {got}");
     }
 
-    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None };
+    let disable = stentor_entity_core::protocol::accounts::DisableAccount { reason: None, cause: None };
     let request = stentor_entity_core::protocol::InternalElement::to_iq(&disable);
     scenario.command(ALICE, stentor_engine::EntityCommand::Request(request));
     let got = sends_pubsub_request(&mut scenario, "pubsub.a.example", publish);

@@ -19,7 +19,7 @@ const DORMANT: [MemberState; 2] = [MemberState::Disabled, MemberState::Deleted];
 fn leaves(scenario: &mut Scenario, client: &str, state: MemberState) {
     let request = match state {
         MemberState::Deleted => TrashAccount { erase_at: u64::MAX }.to_iq(),
-        _ => DisableAccount { reason: None }.to_iq(),
+        _ => DisableAccount { reason: None, cause: None }.to_iq(),
     };
     scenario.command(client, EntityCommand::Request(request));
 }

@@ -102,7 +102,7 @@ fn enabling_an_account_does_not_restore_its_reset_link() {
     let check = CheckReset { token: "token".into() }.to_iq();
     assert!(succeeds(CreateReset { token: "token".into(), ends: u64::MAX }.to_iq()));
     assert!(succeeds(check.clone()));
-    assert!(succeeds(DisableAccount { reason: None }.to_iq()));
+    assert!(succeeds(DisableAccount { reason: None, cause: None }.to_iq()));
     assert!(succeeds(EnableAccount {}.to_iq()));
     assert!(!succeeds(check));
 }

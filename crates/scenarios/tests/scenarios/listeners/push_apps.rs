@@ -388,7 +388,10 @@ fn room_wakes_no_closed_or_disabled_subscriber() {
     assert_eq!(wakes(&mut scenario, "1"), 0);
     scenario.stores_domain("t.example", DomainState::Open);
     assert_eq!(wakes(&mut scenario, "2"), 1);
-    scenario.command("anna@t.example", EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    scenario.command(
+        "anna@t.example",
+        EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()),
+    );
     assert_eq!(wakes(&mut scenario, "3"), 0);
 }
 

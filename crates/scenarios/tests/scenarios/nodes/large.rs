@@ -268,7 +268,8 @@ fn disabled_or_removed_subscriber_does_not_block_relay() {
     const ANNA: &str = "anna@t.example/x";
     let endings: [fn(&mut Scenario); 3] = [
         |scenario| {
-            scenario.command(ANNA, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+            scenario
+                .command(ANNA, EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()));
         },
         |scenario| assert_eq!(scenario.command(ANNA, EntityCommand::RemoveAccount), CommandReply::Done),
         |scenario| {

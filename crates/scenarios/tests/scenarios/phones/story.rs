@@ -233,7 +233,7 @@ fn loses_the_tablet(world: &mut World) {
 }
 
 fn gets_disabled_and_enabled(world: &mut World) {
-    world.scenario.command(BEN, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    world.scenario.command(BEN, EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()));
     world.phones[0].knows_password = false;
     world.ann_writes("Where are you?");
     world.expect_alerts("disabled", &[&[], &[]]);

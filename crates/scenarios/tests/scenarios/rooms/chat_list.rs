@@ -52,7 +52,7 @@ fn chat_returns_with_its_unread_count_after_an_unblock() {
 
 fn bans_bob(scenario: &mut Scenario) {
     scenario.closes(B);
-    scenario.command(BOB, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    scenario.command(BOB, EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()));
     let purge =
         PurgeCommand { sender: BOB.to_owned(), since: 0, before: None, retractions: 0, is_dry: false };
     scenario.admin_command::<PurgeResult>(R, AdminCommand::Purge(purge));

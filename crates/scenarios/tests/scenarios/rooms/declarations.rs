@@ -306,7 +306,7 @@ fn check_unban(is_subscribed: bool) {
     }
     adds_carol(&mut scenario);
     assert_eq!(state_of_carol(&mut scenario) == SubscriptionState::Subscribed, is_subscribed);
-    scenario.command(CAROL, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    scenario.command(CAROL, EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()));
     let purge =
         PurgeCommand { sender: CAROL.to_owned(), since: 0, before: None, retractions: 0, is_dry: false };
     scenario.admin_command::<PurgeResult>(R, AdminCommand::Purge(purge));
@@ -349,7 +349,7 @@ fn member_who_has_unsubscribed_stays_unsubscribed() {
     scenario
         .sends(C, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='urn:xmpp:mucsub:0'/></iq>"));
     adds_carol(&mut scenario);
-    scenario.command(CAROL, EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    scenario.command(CAROL, EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()));
     scenario.command(CAROL, EntityCommand::Request(EnableAccount {}.to_iq()));
     scenario.crashes();
     assert_eq!(state_of_carol(&mut scenario), SubscriptionState::Unsubscribed);

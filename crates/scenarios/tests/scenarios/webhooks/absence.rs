@@ -68,7 +68,10 @@ fn message_without_readable_content_has_no_event() {
 #[test]
 fn disabled_account_has_no_event() {
     let mut scenario = offline_webhook_scenario();
-    scenario.command(ROMEOS, stentor_engine::EntityCommand::Request(DisableAccount { reason: None }.to_iq()));
+    scenario.command(
+        ROMEOS,
+        stentor_engine::EntityCommand::Request(DisableAccount { reason: None, cause: None }.to_iq()),
+    );
     scenario.sends(JULIET, &chat(ROMEOS, 1));
     scenario.advance_time(60);
     assert_events(&mut scenario, &[]);

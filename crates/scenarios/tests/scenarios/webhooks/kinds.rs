@@ -189,7 +189,7 @@ fn import_makes_no_event() {
     for (owner, pieces) in [
         (
             TransferOwner::Account("old@a.example".into()),
-            vec![message(JULIET, "chat"), TransferRecord::Disabled { reason: None }],
+            vec![message(JULIET, "chat"), TransferRecord::Disabled { reason: None, cause: None }],
         ),
         (TransferOwner::Room(room.into()), vec![message(&format!("{room}/j"), "groupchat")]),
     ] {

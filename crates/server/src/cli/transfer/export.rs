@@ -12,11 +12,13 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
+use stentor_admin::operations::person_export::PersonExport;
 use stentor_admin::operations::{group_list, transfer, user_list, user_trash};
-use stentor_import::{ExportTarget, FILES, ImportSpool, write_export};
+use stentor_import::{ExportTarget, FILES, ImportSpool, write_export, write_personal_export};
 use stentor_transfer::{
     ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,
 };
+use stentor_xmpp::BareJid;
 
 use super::server::{ProgressTicker, TransferAbortError, call, call_json, request_file, unexpected};
 use super::summary::TransferSummary;
@@ -25,7 +27,7 @@ use crate::cli::files::create_private_folder;
 /// `stentor export`
 #[derive(Debug, Args)]
 pub struct ExportArguments {
-    /// An account, or a domain with all its accounts, groups, rooms and nodes
+    /// An account with what it has written in rooms and nodes, or a domain with all its accounts, groups, rooms and nodes
     #[arg(value_name = "JID|DOMAIN")]
     address: AccountOrDomainJid,
     /// The folder to write, which must not exist yet [default: the address]
@@ -115,13 +117,10 @@ fn export(
         deleted: deleted.into_iter().map(|account| account.jid).collect(),
         summary: TransferSummary::default(),
     };
+    let account = TransferOwner::Account(address.to_string());
     match address.local() {
-        Some(_) => {
-            run.export_owner(&TransferOwner::Account(address.to_string()))?;
-            let note = "What the person has written in rooms and PubSub nodes is not part of the account. The \
-                        export in the console, on the account page and by `user.export` has the room messages.";
-            run.summary.notes.push(note.to_owned());
-        }
+        Some(_) if run.is_for_peer => run.export_owner(&account)?,
+        Some(_) => run.export_person(address, &account)?,
         None => run.export_domain(&domain)?,
     }
     if let Some((peer, advice)) = export_format.map(ExportFormat::peer) {
@@ -131,7 +130,10 @@ fn export(
     } else {
         let path = folder.join("export.xml");
         let mut out = BufWriter::new(create(&path)?);
-        write_export(&run.spool, &domain, &mut out, &path)?;
+        match address.local() {
+            Some(_) => write_personal_export(&run.spool, &account, &mut out, &path)?,
+            None => write_export(&run.spool, &domain, &mut out, &path)?,
+        }
         out.flush().map_err(|error| CliError::for_file(&path, &error))?;
     }
     run.summary.notes.push(format!("An export does not contain {NOT_EXPORTED}."));
@@ -218,30 +220,47 @@ impl ExportRun<'_> {
         Ok(())
     }
 
+    /// Exports an account, and what its person has written in rooms and nodes.
+    fn export_person(&mut self, person: &BareJid, account: &TransferOwner) -> Result<(), TransferAbortError> {
+        let mut export = PersonExport::new(person);
+        while let Some(request) = export.next_request() {
+            let request = transfer::Export { begins: self.unaudited_address.take(), ..request };
+            let (owner, page) = export.advance(call(self.cli_session, &request)?).map_err(CliError::from)?;
+            self.add_page(&owner, page)?;
+        }
+        self.finish_owner(account)
+    }
+
     fn export_owner(&mut self, owner: &TransferOwner) -> Result<(), TransferAbortError> {
         let mut next = Some(ExportCursor::default());
         while let Some(cursor) = next {
-            let request = transfer::Export {
-                json: json!((owner, cursor)).to_string(),
-                begins: self.unaudited_address.take(),
-            };
-            let page: ExportPage = call_json(self.cli_session, &request)?;
-            for location in page.unreadable {
-                self.summary
-                    .report
-                    .record_omitted(format!("{owner} {location}"), "the stored value is damaged");
-            }
-            for kind in page.omitted {
-                let reason = format!("{kind}: an export cannot hold them; `stentor backup` keeps them");
-                self.summary.report.record_omitted(owner, &reason);
-            }
-            for (position, piece) in page.pieces {
-                if !grantee(&piece).is_some_and(|account| self.deleted.contains(account)) {
-                    self.add(owner, position, piece)?;
-                }
-            }
-            next = page.next;
+            let json = json!((owner, cursor)).to_string();
+            let request = transfer::Export { json, begins: self.unaudited_address.take(), person: None };
+            let mut page: ExportPage = call_json(self.cli_session, &request)?;
+            next = page.next.take();
+            self.add_page(owner, page)?;
         }
+        self.finish_owner(owner)
+    }
+
+    fn add_page(&mut self, owner: &TransferOwner, page: ExportPage) -> Result<(), TransferAbortError> {
+        for location in page.unreadable {
+            self.summary.report.record_omitted(format!("{owner} {location}"), "the stored value is damaged");
+        }
+        for kind in page.omitted {
+            let reason = format!("{kind}: an export cannot hold them; `stentor backup` keeps them");
+            self.summary.report.record_omitted(owner, &reason);
+        }
+        for (position, piece) in page.pieces {
+            if !grantee(&piece).is_some_and(|account| self.deleted.contains(account)) {
+                self.add(owner, position, piece)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts an owner whose records are exported, and exports the files of an account.
+    fn finish_owner(&mut self, owner: &TransferOwner) -> Result<(), TransferAbortError> {
         self.summary.report.count_owner(owner);
         if let TransferOwner::Account(account) = owner
             && self.has_files

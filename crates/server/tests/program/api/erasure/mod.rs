@@ -58,6 +58,9 @@ const STORED: &[(&str, &str)] = &[
     ("zqxsubmitted", "away@"),
     ("zqxuser", "+groups"),
     ("zqxreport", "example.org"),
+    ("zqxforgotten", "example.org"),
+    ("zqxleft", "example.org"),
+    ("zqxholder", "romeo@"),
     ("zqxoffline", "+webhook"),
 ];
 
@@ -143,9 +146,12 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
     let export = api.call("user.export", json!({ "jid": PERSON }));
     let xml = export["xml"].as_str().unwrap();
     roxmltree::Document::parse(xml).unwrap();
+    api.run(&format!("export {PERSON} --folder exported"));
+    let by_command = fs::read_to_string(api.server.folder().join("exported/export.xml")).unwrap();
     for word in EXPORTED.split_whitespace() {
-        assert!(xml.contains(word), "{word}: {xml}");
+        assert!(xml.contains(word) && by_command.contains(word), "{word}: {xml} {by_command}");
     }
+    assert_eq!(by_command.matches("zqxmany").count(), story::LONG_LOG, "{by_command}");
     for (word, omission) in NOT_EXPORTED {
         assert!(!xml.contains(word) && xml.lines().nth(1).unwrap().contains(omission), "{word}: {xml}");
     }
@@ -173,7 +179,9 @@ fn check_export_and_erasure(api: ApiFixture, erase: impl FnOnce(ApiFixture) -> A
     assert!(column(&after, "id").ends_with(&column(&before, "id")), "{before} {after}");
     assert!(column(&after, "text").contains(&"romeo in the ticket"), "{after}");
     let archive = api.call("archive.export", json!({ "jid": ROMEO })).to_string();
-    assert!(archive.contains("nurse to romeo") && archive.contains("nurse in private"), "{archive}");
+    for text in ["nurse to romeo", "nurse in private", "to the later holder"] {
+        assert!(archive.contains(text), "{text}: {archive}");
+    }
     let mut newcomer = api.online(JULIET);
     for room in [LEFT_ROOM, story::UNARCHIVED_ROOM] {
         story::join(&mut newcomer, room, "juliet");
@@ -305,8 +313,13 @@ fn kept_files_and_room_messages_outlive_an_account_and_are_not_its_successors() 
     let xml = export();
     assert!(!xml.contains("by the first") && xml.contains("an earlier account"), "{xml}");
     let summary = api.run(&format!("export {JULIET} --folder moved"));
-    assert!(summary.contains("has the room messages") && summary.contains("welcome message"), "{summary}");
+    assert!(summary.contains("welcome message"), "{summary}");
     let moved = fs::read_to_string(api.server.folder().join("moved/export.xml")).unwrap();
     assert!(!moved.contains(kept.split('/').nth(2).unwrap()), "{moved}");
+    assert!(moved.contains("by the second") && !moved.contains("by the first"), "{moved}");
+    // The room's messages are no reason for an import to report a loss.
+    api.call("user.remove", json!({ "jid": JULIET }));
+    let imported = api.server.run_json(&["import", "moved", "--dry-run"]).to_string();
+    assert!(!imported.contains("element"), "{imported}");
     api.stop();
 }

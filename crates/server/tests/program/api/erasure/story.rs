@@ -12,6 +12,7 @@ pub(super) const LEFT_ROOM: &str = "left@rooms.example.org";
 pub(super) const UNARCHIVED_ROOM: &str = "unarchived@rooms.example.org";
 const OWN_ROOM: &str = "own@rooms.example.org";
 const SHARED_ROOM: &str = "shared@rooms.example.org";
+const PASSED_ROOM: &str = "passed@rooms.example.org";
 const SILENT_ROOM: &str = "silent@rooms.example.org";
 const NURSE: &str = "nurse@example.org";
 /// Logs in only after the erasure.
@@ -42,6 +43,7 @@ pub(super) fn play(api: &ApiFixture) -> String {
     let download = story.ticket();
     story.left_room();
     story.shared_nickname();
+    story.later_holder();
     story.other_rooms();
     story.account_data();
     story.nodes();
@@ -92,9 +94,11 @@ fn publish(client: &mut TestClient, to: &str, node: &str, id: &str, payload: &st
 }
 
 #[track_caller]
-fn report(client: &mut TestClient, address: &str, text: &str) {
+fn report(client: &mut TestClient, address: &str, text: &str, archive_id: Option<&str>) {
+    let message =
+        archive_id.map(|id| format!("<stanza-id xmlns='urn:xmpp:sid:0' id='{id}'/>")).unwrap_or_default();
     let report = format!(
-        "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'><text>{text}</text></report>"
+        "<report xmlns='urn:xmpp:reporting:1' reason='urn:xmpp:reporting:spam'>{message}<text>{text}</text></report>"
     );
     set(
         client,
@@ -221,6 +225,22 @@ impl Story<'_> {
         }
     }
 
+    /// The nurse takes the person's nickname, and does not answer what Romeo then writes to it.
+    fn later_holder(&mut self) {
+        self.create_room(PASSED_ROOM, "whois=moderators");
+        let guest = format!("{PASSED_ROOM}/guest");
+        join(&mut self.romeo, PASSED_ROOM, "romeo");
+        join(&mut self.person, PASSED_ROOM, "guest");
+        chat(&mut self.romeo, &guest, "h1", "<body>to zqxholder</body>");
+        self.person.read_until("zqxholder");
+        write(&mut self.person, PASSED_ROOM, "h2", "<body>goodbye</body>");
+        leave(&mut self.person, &guest);
+        join(&mut self.nurse, PASSED_ROOM, "guest");
+        chat(&mut self.romeo, &guest, "h3", "<body>to the later holder</body>");
+        self.nurse.read_until("later holder");
+        write(&mut self.nurse, PASSED_ROOM, "h4", "<body>hello</body>");
+    }
+
     fn other_rooms(&mut self) {
         self.create_room(UNARCHIVED_ROOM, "enablearchiving=0");
         join(&mut self.person, UNARCHIVED_ROOM, "zqxnick");
@@ -241,7 +261,7 @@ impl Story<'_> {
         self.create_room(SILENT_ROOM, "whois=moderators");
         join(&mut self.person, SILENT_ROOM, "zqxsilent");
         invite(&mut self.person, SILENT_ROOM, JULIET, "come");
-        let rooms = [TICKET, LEFT_ROOM, UNARCHIVED_ROOM, OWN_ROOM, SHARED_ROOM, SILENT_ROOM];
+        let rooms = [TICKET, LEFT_ROOM, UNARCHIVED_ROOM, OWN_ROOM, SHARED_ROOM, PASSED_ROOM, SILENT_ROOM];
         wait_for("the rooms are listed", || {
             let list = self.api.call("room.list", json!({})).to_string();
             rooms.iter().all(|room| list.contains(room))
@@ -294,7 +314,15 @@ impl Story<'_> {
     }
 
     fn reports(&mut self) {
-        report(&mut self.person, "tybalt@example.net", "zqxreport");
-        report(&mut self.nurse, PERSON, "rude");
+        report(&mut self.person, "tybalt@example.net", "zqxreport", None);
+        let direct = self.api.call("archive.search", json!({ "jid": NURSE, "text": "zqxforgotten" }));
+        report(&mut self.nurse, PERSON, "rude", direct["entries"][0]["id"].as_str());
+        let in_room = self.api.call("room.history", json!({ "room": LEFT_ROOM, "text": "zqxleft" }));
+        report(
+            &mut self.nurse,
+            &format!("{LEFT_ROOM}/zqxnick"),
+            "rude",
+            in_room["entries"][0]["id"].as_str(),
+        );
     }
 }
