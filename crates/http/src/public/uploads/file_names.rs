@@ -12,7 +12,7 @@ use super::{UploadError, UploadManager, UploadedFile};
 /// Bytes of a name that are kept. In base64, they still fit into the 255 bytes of a directory entry.
 const NAME_BYTES_MAX: usize = 180;
 
-fn account_folder(account: &str) -> String {
+pub(super) fn account_folder(account: &str) -> String {
     format!("names/{}", URL_SAFE_NO_PAD.encode(account))
 }
 

@@ -16,6 +16,7 @@ use stentor_transfer::CHUNK_BYTES;
 use stentor_upload::UploadSpace;
 
 use super::body::UploadBody;
+use super::file_names;
 use super::storage::{self, NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile};
 use crate::limits::{INCOMPLETE_UPLOAD_TTL, RESERVE_BYTES, RESERVE_DIVISOR};
 
@@ -128,7 +129,12 @@ impl UploadStorage for Arc<FolderStorage> {
 
     fn remove_owner<'a>(&'a self, account: &'a str) -> StorageFuture<'a, ()> {
         let owner = self.owner_path(account);
-        Box::pin(blocking(self, move |_| Ok(ignoring(ErrorKind::NotFound, fs::remove_dir(owner))?)))
+        // A crash during the removal of a note leaves its empty folders.
+        let names = self.path.join(NOTES).join(file_names::account_folder(account));
+        Box::pin(blocking(self, move |_| {
+            ignoring(ErrorKind::NotFound, fs::remove_dir_all(names))?;
+            Ok(ignoring(ErrorKind::NotFound, fs::remove_dir(owner))?)
+        }))
     }
 
     fn create_note(&self, path: String) -> StorageFuture<'_, ()> {
