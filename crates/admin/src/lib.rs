@@ -26,6 +26,7 @@
 //! | `ad_hoc/` | the ad-hoc commands for XMPP clients (XEP-0133) |
 //! | `name_index/` | the index by which `user search` finds people |
 //! | `backups/` | the backups that the server makes on a schedule |
+//! | `undone/` | the erasures, bans and suspensions that a restore undoes |
 //! | `monitor/` | the recent metrics of each member, and alerts |
 
 mod ad_hoc;
@@ -67,6 +68,7 @@ pub mod spreadsheet;
 mod submit;
 mod target;
 mod tokens;
+pub mod undone;
 pub mod upgrade;
 
 pub use api::next_cursor;

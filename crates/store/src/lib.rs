@@ -104,7 +104,7 @@ pub use owner_index::skeleton::digest as skeleton_digest;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
 pub use readers::ReadStrategy;
 pub use register::{ClusterRegister, LaneId, SharedStore, remove_stopped_members};
-pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, restore, verify};
+pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, read_export, restore, verify};
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;
 pub use standalone_lease::{StandaloneLease, StandaloneLeaseState, remove_stopped_standalone};

@@ -223,9 +223,23 @@ fn check_empty(store: &dyn StoreReader) -> Result<(), RestoreError> {
 /// # Errors
 /// The export is invalid, incomplete or damaged.
 pub fn verify(from: impl BufRead) -> Result<RestoreSummary, RestoreError> {
+    read_export(from, drop)
+}
+
+/// Calls `on_row` with each row of an export. Only the result says whether these rows were intact and complete.
+///
+/// # Errors
+/// The export is invalid, incomplete or damaged.
+pub fn read_export(
+    from: impl BufRead,
+    mut on_row: impl FnMut(OwnedRow),
+) -> Result<RestoreSummary, RestoreError> {
     let mut reader = ExportLineReader { from, hash: Sha256::new(), line: 0 };
     reader.level()?;
-    read_rows(&mut reader, |_| Ok(()))
+    read_rows(&mut reader, |row| {
+        on_row(row);
+        Ok(())
+    })
 }
 
 /// Adds the rows of the export to the batches, for a store of this level.

@@ -183,6 +183,10 @@ pub enum LocalCommand {
         /// The folder of a scheduled backup, the file that `stentor backup` wrote, or - for standard input
         #[arg(value_name = "FILE")]
         path: PathBuf,
+        /// Restore nothing. Compare the backup with this later one, and print the commands that repeat the deletions,
+        /// erasures, bans and suspensions between them
+        #[arg(long, value_name = "LATER")]
+        list_undone: Option<PathBuf>,
     },
     /// Test a script, and show the scripts' statistics
     #[command(subcommand)]

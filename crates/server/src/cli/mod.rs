@@ -15,6 +15,7 @@ mod public_address;
 mod reference;
 mod restore;
 mod restore_folder;
+mod restore_undone;
 mod script;
 mod setup;
 mod source;
@@ -93,7 +94,12 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
         LocalCommand::Check { what: Some(CheckCommand::Calls) } => check::calls::run(&source, output),
         LocalCommand::Cluster(command) => run_cluster(command, output),
         LocalCommand::Backup { path } => backup::run(&source, &path, output),
-        LocalCommand::Restore { path } => restore::run(&source.read()?.config, &path, output),
+        LocalCommand::Restore { path, list_undone: None } => {
+            restore::run(&source.read()?.config, &path, output)
+        }
+        LocalCommand::Restore { path, list_undone: Some(later) } => {
+            restore_undone::run(&path, &later, output)
+        }
         LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),
         LocalCommand::Store(StoreCommand::Upgrade) => store_upgrade::run(&source.read()?.config, output),
         LocalCommand::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),

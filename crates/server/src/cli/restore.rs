@@ -118,6 +118,11 @@ fn restore_store(config: &Config, path: &Path, output: &CliOutput) -> Result<(St
         );
         output.print_warning(&text, None);
     }
+    output.print_warning(
+        "deletions, erasures, bans and suspensions since this backup are undone. If you have a later backup, \
+         `stentor restore BACKUP --list-undone LATER` lists the commands that repeat them",
+        None,
+    );
     if !has_secret {
         let text = format!(
             "this backup is from an older version, and does not contain the server's secret: before \
@@ -181,7 +186,12 @@ pub(super) fn chown_like(path: &Path, folder: &Path) -> Result<(), CliError> {
 
 /// Builds the error for a failed restore. If the backup is damaged, a database keeps the rows written before the
 /// error. `removal` is the database command that removes them.
-fn restore_failure(error: RestoreError, path: &Path, location: &str, removal: Option<&str>) -> CliError {
+pub(super) fn restore_failure(
+    error: RestoreError,
+    path: &Path,
+    location: &str,
+    removal: Option<&str>,
+) -> CliError {
     let (kind, message) = match error {
         RestoreError::NotEmpty(store) => (
             ControlErrorKind::Conflict,

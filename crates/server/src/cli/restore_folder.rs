@@ -11,12 +11,12 @@ use stentor_admin::cli::{CliError, CliOutput};
 use stentor_config::Config;
 use stentor_store::OwnerList;
 
-use super::restore::{chown_like, open, unavailable};
+use super::restore::{self, chown_like, unavailable};
 use crate::wiring;
 
-/// Opens the backup at `path`, and verifies all of it, so that a damaged one changes nothing.
-pub(super) fn open_verified(path: &Path) -> Result<BackupFolder, CliError> {
-    let backup = BackupFolder::open(path).map_err(|error| match error.kind() {
+/// Opens the backup at `path`.
+pub(super) fn open(path: &Path) -> Result<BackupFolder, CliError> {
+    BackupFolder::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => CliError::new(
             ControlErrorKind::Refused,
             format!(
@@ -26,7 +26,12 @@ pub(super) fn open_verified(path: &Path) -> Result<BackupFolder, CliError> {
             ),
         ),
         _ => CliError::new(ControlErrorKind::from_io_error(&error), error.to_string()),
-    })?;
+    })
+}
+
+/// Opens the backup at `path`, and verifies all of it, so that a damaged one changes nothing.
+pub(super) fn open_verified(path: &Path) -> Result<BackupFolder, CliError> {
+    let backup = open(path)?;
     backup.verify().map_err(|error| {
         let error = stentor_jobs::without_final_period(error);
         CliError::new(ControlErrorKind::Fault, format!("{error}. Nothing was restored"))
@@ -43,7 +48,7 @@ pub(super) fn set_aside_unused_store(config: &Config, output: &CliOutput) -> Res
         return Ok(());
     }
     // A store that does not open may have accounts. The restore then refuses to replace it.
-    let accounts = open(config).ok().and_then(|store| {
+    let accounts = restore::open(config).ok().and_then(|store| {
         let accounts = store.index_entries(&OwnerList::Accounts, None, 1);
         store.close();
         accounts.ok()
@@ -82,7 +87,7 @@ pub(super) fn restore_uploads(
 
 /// Warns if the server will not start, because it lacks the secret for the certificates in the restored store.
 pub(super) fn warn_of_missing_secret(config: &Config, output: &CliOutput) -> Result<(), CliError> {
-    let store = open(config)?;
+    let store = restore::open(config)?;
     let table = actix_rt::System::new().block_on(wiring::read_keystore(config, &store));
     store.close();
     match table {

@@ -22,6 +22,8 @@ fn resaved_backup_is_restored() {
     let folder = initialised();
     let folder = folder.path();
     let text = backup(folder);
+    fs::remove_dir_all(folder.join("data/store")).expect("removed");
+    let warnings = run(folder, &["restore", "kept"]).stderr;
     let windows = text.replace('\n', "\r\n");
     let utf_16 = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (how, bytes) in [
@@ -38,7 +40,7 @@ fn resaved_backup_is_restored() {
         fs::write(folder.join("again"), bytes).expect("written");
         let restored = run(folder, &["restore", "again"]);
         assert!(restored.status.success(), "{how}: {}", String::from_utf8_lossy(&restored.stderr));
-        assert_eq!(restored.stderr, b"", "{how}");
+        assert_eq!(restored.stderr, warnings, "{how}");
     }
     fs::remove_dir_all(folder.join("data/store")).expect("removed");
     fs::write(folder.join("again"), &text[..text.len() - 10]).expect("written");

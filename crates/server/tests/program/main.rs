@@ -68,6 +68,7 @@ mod suspensions;
 mod threads;
 mod trash;
 mod trusted_cas;
+mod undone;
 mod upgrade;
 mod user_pages;
 mod webhooks;
@@ -340,6 +341,7 @@ fn typed_command_asks_before_it_deletes() {
         let shown = String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("UTF-8");
         let exists = run(folder, &["user", "show", "juliet@example.org"]).status.success();
         assert_eq!(
+            (shown.contains("cannot be undone. Continue?"), !exists),
             (asks, is_deleted),
             "{line}: {shown}"
         );
