@@ -6,7 +6,7 @@
 #                             the other end of it is killed
 #   postgres.sh follow DIR OF the same for a stand-by, which follows the server in OF
 #   postgres.sh pool DIR OF   the same for PgBouncer, before the server in OF; it takes Debian's package. POOL_MODE is its
-#                             pool_mode, by default session
+#                             pool_mode, by default session, and POOL_SIZE its default_pool_size, by default 20
 #   postgres.sh part DIR OF   cuts a stand-by off from the server in OF, once it has all that is there by now
 #   postgres.sh promote DIR   makes a stand-by a server of its own
 #   postgres.sh restart DIR   ends it as a crash would, and starts it again on the same port
@@ -164,6 +164,7 @@ pool() {
 		listen_port = 6432
 		auth_type = any
 		pool_mode = ${POOL_MODE:-session}
+		default_pool_size = ${POOL_SIZE:-20}
 	END
     chmod 600 "$dir/pgbouncer.ini"
     [ "$(id -u)" != 0 ] || chown -R postgres "$dir"

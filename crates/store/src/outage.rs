@@ -26,6 +26,17 @@ impl OutageLogger {
         }
     }
 
+    /// Like [`Self::record_failure`], for a database that responds, but has no free connection.
+    pub(crate) fn record_shortage(&self, error: &dyn Display, since: Instant) {
+        let lasted = self.0.lock().fail(since, Instant::now());
+        if let Some(seconds) = lasted.map(|time| time.as_secs()) {
+            tracing::warn!(
+                reason = %error, seconds,
+                "waiting for a free connection to the database; change a setting in the reason field"
+            );
+        }
+    }
+
     /// Records that a failing connection has received a response again.
     pub fn record_success(&self) {
         let lasted = self.0.lock().end(Instant::now());

@@ -164,6 +164,7 @@ impl ChaosRun<'_> {
                 .map_or_else(|| self.options.program(), |upgrade| Ok(upgrade.old.clone()))?,
             store: self.options.store,
             script: self.options.script()?,
+            pool_size: self.options.pool_size,
             members: self.options.members(),
             accounts: self.accounts,
             has_other_server: kinds.contains(&TrafficKind::Federation),

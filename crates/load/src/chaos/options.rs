@@ -26,6 +26,9 @@ pub(crate) struct ChaosArgs {
     /// The database. With several nodes, the default faults are those of its nodes
     #[arg(long, default_value = "postgres", conflicts_with = "domain")]
     pub(super) store: StoreKind,
+    /// Put PgBouncer in front of PostgreSQL, in session mode and with a pool of this size
+    #[arg(long, value_name = "CONNECTIONS", conflicts_with_all = ["domain", "store"])]
+    pub(super) pool_size: Option<u16>,
     /// Duration of the traffic [default: 2, 4 with several nodes of the database, or until 5 seconds after the last fault of --schedule]
     #[arg(long, value_parser = positive)]
     minutes: Option<f64>,
@@ -366,6 +369,7 @@ impl ChaosArgs {
             ("seed", Some(seed.to_string())),
             ("members", Some(self.members().to_string())),
             ("store", (self.store != StoreKind::Postgres).then(|| self.store.name())),
+            ("pool-size", self.pool_size.map(|size| size.to_string())),
             ("clients", Some(self.clients.to_string())),
             ("minutes", self.minutes.map(|minutes| minutes.to_string())),
             ("rate", self.rate.map(|rate| rate.to_string())),

@@ -12,7 +12,9 @@ use std::process::{Command, Stdio};
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_config::{Config, ConfigDiagnostics, ListenerInfo, StoreEngine, settings_digest};
-use stentor_store::postgres::{ConnectionBudget, DurabilitySettings, old_primaries, pooler_problem};
+use stentor_store::postgres::{
+    ConnectionBudget, DurabilitySettings, PoolCapacity, old_primaries, pooler_problem,
+};
 
 use super::source::ConfigSource;
 use crate::wiring;
@@ -118,12 +120,49 @@ pub(super) fn database(source: &ConfigSource, output: &CliOutput) -> Result<(), 
     if let Some(problem) = pooler_problem(&database).map_err(|error| unavailable(error.to_string()))? {
         return Err(CliError::new(ControlErrorKind::Refused, problem));
     }
+    let capacity =
+        PoolCapacity::measure(&database, budget.needed()).map_err(|error| unavailable(error.to_string()))?;
+    let pool = describe_pool(&capacity, &budget, output)?;
     let ConnectionBudget { per_server, servers, allowed, .. } = budget;
     let data = serde_json::json!({ "servers": servers, "each": per_server, "needed": budget.needed(), "allowed": allowed });
     let standbys = durability.as_ref().ok().and_then(DurabilitySettings::synchronous_standbys).map(|names| {
         format!("commits wait for a synchronous standby ({names}); fail over only to such a standby")
     });
-    output.print(&data, |_| [budget.to_string()].into_iter().chain(standbys).collect())
+    output.print(&data, |_| [budget.to_string()].into_iter().chain(pool).chain(standbys).collect())
+}
+
+/// The line about a pooler, if there is one. Fails if its pool is certainly too small, and warns if it may be.
+fn describe_pool(
+    capacity: &PoolCapacity,
+    budget: &ConnectionBudget,
+    output: &CliOutput,
+) -> Result<Option<String>, CliError> {
+    let (needed, each) = (budget.needed(), budget.per_server);
+    let size = format!("pool_size must be at least {needed}, and {each} more for each further server");
+    let doubt = match capacity {
+        PoolCapacity::NoPooler => return Ok(None),
+        PoolCapacity::Sufficient => {
+            return Ok(Some(format!(
+                "a pooler or proxy is in front of the database, and grants them: {size}"
+            )));
+        }
+        PoolCapacity::Insufficient { granted, has_other_routes } if !has_other_routes || *granted < each => {
+            let message = format!(
+                "the pooler in front of the database grants only {granted} connections, so logins would wait and \
+                 members could fail to start. Its {size}. Raise it, or lower store.readers and store.lanes"
+            );
+            return Err(CliError::new(ControlErrorKind::Refused, message));
+        }
+        PoolCapacity::Insufficient { granted, .. } => {
+            format!("this one grants {granted}, but some servers do not use it")
+        }
+        PoolCapacity::Unknown(reason) => reason.clone(),
+    };
+    let warning = format!(
+        "cannot tell whether a pooler grants enough connections: {doubt}. If all servers share one, its {size}"
+    );
+    warn(&[warning], output);
+    Ok(None)
 }
 
 /// Describes a listener: its addresses, and who can reach it.

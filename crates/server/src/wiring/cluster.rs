@@ -77,7 +77,7 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
         warn_of_risks(&*settings);
         Ok::<_, ServeError>((database, secret))
     });
-    let (database, secret) = opened.await??;
+    let (mut database, secret) = opened.await??;
     let Some(member) = &config.cluster else {
         let data = config.data.clone();
         let is_permanent = config.store.allow_sleep;
@@ -88,10 +88,12 @@ pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, Serve
         });
         return Ok(StartupState::new(store.await??, secret, None));
     };
-    let (database, salt) =
-        run_blocking(move || stentor_jobs::domains::salt(&*database).map(|salt| (database, salt)))
-            .await?
-            .map_err(ServeError::Lane)?;
+    let prepared = run_blocking(move || {
+        let salt = stentor_jobs::domains::salt(&*database).map_err(ServeError::Lane)?;
+        database.reserve_connections()?;
+        Ok::<_, ServeError>((database, salt))
+    });
+    let (database, salt) = prepared.await??;
     let mut joining = cluster(config, member)?;
     joining.settings ^= salt;
     tracing::info!(name = member.name, cluster = member.id, "joining");

@@ -30,6 +30,11 @@ pub(crate) trait SharedDatabase: SharedStore + StandaloneLease {
     /// members.
     fn standalone_backend(&self) -> Result<Box<dyn StoreBackend>, BoxedDatabaseError>;
 
+    /// Waits until a member can have the connections that it needs. Must be called before [`Self::register`].
+    fn reserve_connections(&mut self) -> Result<(), BoxedDatabaseError> {
+        Ok(())
+    }
+
     /// A register for the cluster's thread.
     fn register(&self) -> Box<dyn ClusterRegister>;
 

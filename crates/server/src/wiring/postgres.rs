@@ -68,6 +68,10 @@ impl SharedDatabase for PostgresStore {
         Ok(self.open_standalone()?)
     }
 
+    fn reserve_connections(&mut self) -> Result<(), BoxedDatabaseError> {
+        Ok(self.reserve_connections()?)
+    }
+
     fn register(&self) -> Box<dyn ClusterRegister> {
         Box::new(self.clone())
     }

@@ -59,7 +59,8 @@ fn class_is_created_found_restricted_and_addressed_by_its_name() {
     anna.read_until("No school");
     assert!(!carl.sync().contains("No school"));
 
-    let disabled = || console.get(&login, &format!("groups?show={CLASS}")).body.matches(">Disabled: has left<").count();
+    let disabled =
+        || console.get(&login, &format!("groups?show={CLASS}")).body.matches(">Disabled: has left<").count();
     assert_eq!(disabled(), 0);
     console.server.run_json(&["user", "disable", "bert@example.org"]);
     assert_eq!(disabled(), 1);

@@ -38,6 +38,7 @@ mod json;
 mod keystore;
 mod leavers;
 mod listeners;
+mod managed_databases;
 mod many_people;
 mod metrics;
 mod names;

@@ -1,10 +1,8 @@
 //! The program with PostgreSQL, as a single server and as a member of a cluster.
 
 use rustix::process::Signal;
-use std::fs::Permissions;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use stentor_testkit::client::TIMEOUT;
@@ -14,7 +12,12 @@ use stentor_testkit::process::{ChildProcess, poll_until};
 use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 
 /// The program with this database and further settings.
-fn on(postgres: &TestDatabase, folder: &Path, arguments: &[&str], more: &[(&str, &str)]) -> Command {
+pub(crate) fn on(
+    postgres: &TestDatabase,
+    folder: &Path,
+    arguments: &[&str],
+    more: &[(&str, &str)],
+) -> Command {
     let mut command = stentor(folder, arguments);
     command.envs(postgres.settings(folder)).envs(more.iter().copied());
     command
@@ -33,7 +36,7 @@ fn set(postgres: &TestDatabase, name: &str, value: &str) {
     while sql(&format!("SHOW {name}")).trim_ascii() != value.as_bytes() {}
 }
 
-fn with_certificates() -> tempfile::TempDir {
+pub(crate) fn with_certificates() -> tempfile::TempDir {
     let folder = initialised();
     assert!(run(folder.path(), &["cluster", "init", "cluster", "--member", "a"]).status.success());
     folder
@@ -431,31 +434,6 @@ fn password_file_works_both_trimmed_and_verbatim() {
     let change = format!("ALTER ROLE stentor PASSWORD '{line}'");
     assert!(Command::new("psql").args([&postgres.url, "-qc", &change]).status().expect("it runs").success());
     backs_up();
-}
-
-#[test]
-#[ignore = "needs PostgreSQL, PgBouncer"]
-fn check_refuses_a_pooler_that_shares_sessions() {
-    let postgres = TestDatabase::postgres();
-    let folder = with_certificates();
-    for (mode, expected) in [("session", 0), ("transaction", 1), ("statement", 1)] {
-        // PgBouncer may run as another user, who must be able to enter its folder.
-        let sockets =
-            tempfile::Builder::new().permissions(Permissions::from_mode(0o755)).tempdir().expect("a folder");
-        let mut script = Command::new(SCRIPT);
-        script.arg("pool").arg(sockets.path()).arg(&postgres.folder).env("POOL_MODE", mode);
-        let mut pooler = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let mut url = String::new();
-        BufReader::new(pooler.stdout.take().expect("a pipe")).read_line(&mut url).expect("its URL");
-        let settings = [("STENTOR__STORE__URL", url.trim())];
-        let checked =
-            on(&postgres, folder.path(), &["check", "database"], &settings).output().expect("it runs");
-        // This closes the script's input, which ends PgBouncer.
-        pooler.wait().expect("it ends");
-        let errors = String::from_utf8_lossy(&checked.stderr);
-        assert_eq!(checked.status.code(), Some(expected), "{mode}: {errors}");
-        assert_eq!(errors.contains("pool_mode = session"), expected == 1, "{mode}: {errors}");
-    }
 }
 
 /// The database of the tests allows 60 connections, of which 3 are for its administrators.

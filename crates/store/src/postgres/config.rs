@@ -151,6 +151,8 @@ pub(super) struct PostgresContext {
     config: tokio_postgres::Config,
     password_file: Option<PathBuf>,
     pub(super) endpoints: Vec<PostgresEndpoint>,
+    /// False for the database of another program, which has no settings under `[store]`.
+    pub(super) is_store: bool,
     /// True if a connection has succeeded before. Then a refusal may be temporary.
     pub(super) has_connected: AtomicBool,
     pub(super) primary: PrimaryTracker,
@@ -219,6 +221,7 @@ impl PostgresContext {
             config: settings,
             password_file: config.password_file.clone(),
             endpoints: host_endpoints,
+            is_store: true,
             has_connected: AtomicBool::new(false),
             primary: PrimaryTracker::default(),
             outage: OutageLogger::default(),

@@ -23,6 +23,13 @@ const ALLOWED: &str = "SELECT allowed, name FROM (
         FROM pg_catalog.pg_roles WHERE rolname = session_user
     ) AS limits(allowed, name) WHERE allowed >= 0 ORDER BY allowed LIMIT 1";
 
+impl PostgresContext {
+    /// The maximum number of connections of this server.
+    pub(super) fn connections_max(&self) -> u64 {
+        u64::from(self.lanes) + (self.reading.readers + self.reading.searchers()) as u64 + EXTRA_CONNECTIONS
+    }
+}
+
 /// The connections that are needed and allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionBudget {
@@ -50,8 +57,7 @@ impl ConnectionBudget {
         });
         let failed = |reason| PostgresOpenError::Database { location: context.location.clone(), reason };
         let (allowed, limit, others) = limits.map_err(|error| failed(error.to_string()))?;
-        let readers = (context.reading.readers + context.reading.searchers()) as u64;
-        let per_server = u64::from(context.lanes) + readers + EXTRA_CONNECTIONS;
+        let per_server = context.connections_max();
         Ok(Self { per_server, servers: others.unsigned_abs() + 1, allowed: allowed.unsigned_abs(), limit })
     }
 

@@ -2,10 +2,10 @@
 //! refused, or was silent for a moment. The first that accepts writes is used.
 
 use super::config::PostgresContext;
+use super::connect_failure::ConnectFailure;
 use super::error::DatabaseError;
 use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use std::error::Error as _;
 use std::fmt;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
@@ -16,11 +16,14 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_postgres::config::Host;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Config, Connection, Error, SimpleQueryMessage, Socket};
+use tokio_postgres::{Client, Config, Connection, SimpleQueryMessage, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// How long an address may be silent before the next one is tried as well.
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(500);
+/// How long the first statement may take. A pooler accepts each login, and holds that statement back until it has a
+/// free connection. This is less than the time for the whole attempt, so that the cause is known.
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The request that asks whether a server supports TLS (PostgreSQL, "Message Formats", `SSLRequest`).
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
@@ -82,8 +85,10 @@ async fn connect_host(
     let addresses: Vec<SocketAddr> = match endpoint.address {
         Some(address) => vec![(address, endpoint.port).into()],
         None => {
-            let unknown =
-                |error| DatabaseError::Transient(format!("the host {named:?} cannot be found: {error}"));
+            let unknown = |error| {
+                let error = DatabaseError::Transient(format!("the host {named:?} cannot be found: {error}"));
+                ConnectFailure::Address.explain(error, context)
+            };
             lookup_host((&**named, endpoint.port)).await.map_err(unknown)?.collect()
         }
     };
@@ -100,30 +105,46 @@ async fn open(
     address: Option<SocketAddr>,
 ) -> Result<RawConnection, DatabaseError> {
     let error = match config.connect(context.tls.clone()).await {
-        Ok(raw_connection) => return require_writes(raw_connection).await,
+        Ok(raw_connection) => return require_writes(context, raw_connection).await,
         Err(error) => error,
     };
+    let Some(failure) = ConnectFailure::of(&error) else { return Err(DatabaseError::from(&error)) };
+    // The driver reports a server without TLS for any response but "yes".
     if let Some(address) = address
-        && is_without_tls(&error)
+        && failure == ConnectFailure::NoTls
         && !has_no_tls(address).await
     {
-        return Err(DatabaseError::Transient(
-            "the database has reached its connection limit; raise its max_connections, or close other \
-             connections"
-                .to_owned(),
-        ));
+        let error = DatabaseError::Transient("the database has reached its connection limit".to_owned());
+        return Err(ConnectFailure::DatabaseFull.explain(error, context));
     }
-    Err(DatabaseError::from(&error))
+    Err(failure.explain(DatabaseError::from(&error), context))
 }
 
 /// Closes the connection to a standby. The driver's own check would drop it without a goodbye, which the standby would
 /// log at each survey of the hosts.
-async fn require_writes((client, mut connection): RawConnection) -> Result<RawConnection, DatabaseError> {
-    let response =
-        match select(pin!(client.simple_query("SHOW transaction_read_only")), &mut connection).await {
-            Either::Left((response, _)) => response.map_err(|error| DatabaseError::from(&error))?,
-            Either::Right(_) => return Err(DatabaseError::Unknown("connection closed".to_owned())),
-        };
+async fn require_writes(
+    context: &PostgresContext,
+    (client, mut connection): RawConnection,
+) -> Result<RawConnection, DatabaseError> {
+    let query = client.simple_query("SHOW transaction_read_only");
+    let response = match timeout(FIRST_RESPONSE_TIMEOUT, select(pin!(query), &mut connection)).await {
+        Ok(Either::Left((Ok(response), _))) => response,
+        Ok(Either::Left((Err(error), _)) | Either::Right((Err(error), _))) => {
+            let failed = DatabaseError::from(&error);
+            return Err(match ConnectFailure::of(&error) {
+                Some(failure) => failure.explain(failed, context),
+                None => failed,
+            });
+        }
+        Ok(Either::Right(_)) => return Err(DatabaseError::Unknown("connection closed".to_owned())),
+        Err(_) => {
+            let reason = "the login was accepted, but no statement is run, so a pooler has no free connection or has \
+                          lost its database";
+            return Err(
+                ConnectFailure::PoolerFull.explain(DatabaseError::Transient(reason.to_owned()), context)
+            );
+        }
+    };
     let is_on = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if matches!(row.try_get(0), Ok(Some("on"))));
     if !response.iter().any(is_on) {
         return Ok((client, connection));
@@ -131,12 +152,8 @@ async fn require_writes((client, mut connection): RawConnection) -> Result<RawCo
     drop(client);
     // The result only says how the connection has ended.
     let _ = connection.await;
-    Err(DatabaseError::Unknown("the database does not allow writes".to_owned()))
-}
-
-/// True if the driver reported a server without TLS. It does so for any response but "yes".
-fn is_without_tls(error: &Error) -> bool {
-    error.source().is_some_and(|source| source.to_string() == "server does not support TLS")
+    let error = DatabaseError::Unknown("the database does not allow writes".to_owned());
+    Err(ConnectFailure::Standby.explain(error, context))
 }
 
 /// Checks again whether a server supports TLS. A server that cannot start a process responds to the first request with
@@ -181,13 +198,15 @@ async fn first<T>(
     }
 }
 
-/// The error of two failed attempts. It is permanent only if both are.
+/// The error of two failed attempts. It is permanent only if both are. A host without a free connection may be the
+/// primary, so the errors of the others are left out then.
 pub(super) fn combine_errors(one: DatabaseError, other: &DatabaseError) -> DatabaseError {
     let reason = if one == *other { one.to_string() } else { format!("{one}; {other}") };
-    if one.is_permanent() && other.is_permanent() {
-        DatabaseError::Permanent(reason)
-    } else {
-        DatabaseError::Transient(reason)
+    match (&one, other) {
+        (DatabaseError::NoConnection(_), _) => one,
+        (_, DatabaseError::NoConnection(_)) => other.clone(),
+        (DatabaseError::Permanent(_), DatabaseError::Permanent(_)) => DatabaseError::Permanent(reason),
+        _ => DatabaseError::Transient(reason),
     }
 }
 

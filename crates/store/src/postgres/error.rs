@@ -11,6 +11,9 @@ pub(super) enum DatabaseError {
     /// this.
     #[error("{0}")]
     Transient(String),
+    /// Like [`Self::Transient`]: the database or its pooler responds, but has no free connection.
+    #[error("{0}")]
+    NoConnection(String),
     /// The connection was lost, or no response was received. It is unknown whether the call had an effect.
     #[error("{0}")]
     Unknown(String),
@@ -22,6 +25,16 @@ pub(super) enum DatabaseError {
 impl DatabaseError {
     pub(super) fn is_permanent(&self) -> bool {
         matches!(self, Self::Permanent(_))
+    }
+
+    /// Adds what the operator can do about it.
+    pub(super) fn with_advice(mut self, advice: &str) -> Self {
+        let (Self::Transient(reason)
+        | Self::NoConnection(reason)
+        | Self::Unknown(reason)
+        | Self::Permanent(reason)) = &mut self;
+        *reason = format!("{reason}; {advice}");
+        self
     }
 
     /// Converts the error of a connection attempt, which never has an effect.
@@ -91,7 +104,7 @@ mod tests {
             ("26000", "refused"),
         ] {
             let found = match from_sql_state(&SqlState::from_code(code), String::new()) {
-                DatabaseError::Transient(_) => "not done",
+                DatabaseError::Transient(_) | DatabaseError::NoConnection(_) => "not done",
                 DatabaseError::Unknown(_) => "unknown",
                 DatabaseError::Permanent(_) => "refused",
             };

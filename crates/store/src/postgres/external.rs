@@ -26,7 +26,8 @@ impl ExternalDatabase {
     /// # Errors
     /// The URL is invalid, or the database refuses the connection.
     pub fn open(config: &PostgresConfig) -> Result<Self, PostgresOpenError> {
-        let context = PostgresContext::from_config(config)?;
+        let mut context = PostgresContext::from_config(config)?;
+        context.is_store = false;
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let failed = |error: DatabaseError| PostgresOpenError::Database {
             location: context.location.clone(),

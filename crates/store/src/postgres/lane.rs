@@ -271,7 +271,7 @@ impl StoreBackend for PostgresLane {
     }
 
     fn connect(&mut self) -> Result<(), StoreError> {
-        run_blocking(|| self.session.run(self.target.statement_timeout, async |_| Ok(()))).map_err(engine)
+        run_blocking(|| self.session.connect()).map_err(engine)
     }
 
     fn disconnect(&mut self) {

@@ -11,12 +11,15 @@
 //! - `lane_progress.rs`: the last acknowledged batch of each lane. `connections.rs`: how many connections are needed.
 //! - `session.rs`: a connection that is opened again when it was lost. `dial.rs`: connects to a host.
 //!   `config.rs`: the address and TLS settings. `error.rs`: the errors after which a retry makes sense.
+//!   `connect_failure.rs`: the setting that a failed connection needs. `pooler.rs`: what a pooler grants.
 //! - `primary.rs`: keeps the connections on the newest primary. `old_primaries.rs`: finds the ones before it.
 //!   `durability.rs`: finds settings of the database that would lose commits.
 //!
-//! Every lane, reader and handle has its own connection, which is opened when it is first needed.
+//! Every lane, reader and handle has its own connection, which is opened when it is first needed. Only those of a
+//! member's register are opened before it joins.
 
 mod config;
+mod connect_failure;
 mod connections;
 mod dial;
 mod durability;
@@ -48,7 +51,7 @@ pub use connections::ConnectionBudget;
 pub use durability::DurabilitySettings;
 pub use external::{ExternalDatabase, TextRows};
 pub use old_primaries::old_primaries;
-pub use pooler::pooler_problem;
+pub use pooler::{PoolCapacity, pooler_problem};
 
 use crate::backend::{StoreBackend, StoreError};
 use crate::export_format::StoreSecret;
@@ -56,17 +59,27 @@ use crate::limits::LANES_MAX;
 use crate::register::{ClusterRegister, LaneId, SharedStore};
 use config::PostgresContext;
 use lane::PostgresLane;
-use session::{ConnectionPurpose, DatabaseError, PostgresConnection, PostgresSession, run_blocking};
+use parking_lot::Mutex;
+use session::{
+    ConnectionPurpose, DatabaseError, PostgresConnection, PostgresRetry, PostgresSession, run_blocking,
+};
 use std::fmt;
 use std::sync::Arc;
 use stentor_engine::{FormatLevel, MemberId, RegistryRequest, RegistryResponse};
 use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
 
+/// The connections without which a member cannot serve: its lease, the routing table, one lane and one reader.
+const MEMBER_CONNECTIONS_MIN: usize = 4;
+/// The first two of them.
+const REGISTER_CONNECTIONS: usize = 2;
+
 /// A store in a PostgreSQL database. Clones have connections of their own.
 pub struct PostgresStore {
     target: Arc<PostgresContext>,
     register: Option<PostgresSession>,
+    /// Open connections for the registers of clones.
+    reserved: Arc<Mutex<Vec<PostgresSession>>>,
 }
 
 impl PostgresStore {
@@ -80,7 +93,7 @@ impl PostgresStore {
         run_blocking(|| old_primaries::watch(&context))?;
         let mut session = PostgresSession::new(Arc::clone(&context), ConnectionPurpose::Register)?;
         run_blocking(|| migrate::run(&mut session, &context))?;
-        Ok(Self { target: context, register: Some(session) })
+        Ok(Self { target: context, register: Some(session), reserved: Arc::default() })
     }
 
     /// The format level of the tables, or `None` if there are none. Unlike [`Self::open`], this changes nothing.
@@ -91,7 +104,8 @@ impl PostgresStore {
         let target = Arc::new(PostgresContext::from_config(config)?);
         let mut session = PostgresSession::new(Arc::clone(&target), ConnectionPurpose::Register)?;
         let found = run_blocking(|| session.retry(target.retry_timeout, migrate::stored_level));
-        found.map_err(|error| Self { target, register: None }.database_error(&error))
+        found
+            .map_err(|error| Self { target, register: None, reserved: Arc::default() }.database_error(&error))
     }
 
     /// The store of a server without a cluster. Slots and epochs are not checked, and the caller need not number its
@@ -214,13 +228,36 @@ impl PostgresStore {
         if kept == cluster { Ok(()) } else { Err(PostgresOpenError::OtherCluster(kept)) }
     }
 
+    /// Waits until a member can have the connections that it needs to serve, and keeps those for its register. Must be
+    /// called before joining: a member that waited later would own slots that it cannot serve, or lose its lease.
+    ///
+    /// # Errors
+    /// They were not free within [`PostgresConfig::retry_timeout`], or the database failed.
+    pub fn reserve_connections(&mut self) -> Result<(), PostgresOpenError> {
+        self.register = None;
+        let new_session = |_| PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register);
+        let mut sessions = (0..MEMBER_CONNECTIONS_MIN).map(new_session).collect::<Result<Vec<_>, _>>()?;
+        let mut postgres_retry = PostgresRetry::until(self.target.retry_timeout);
+        while let Err(error) = run_blocking(|| sessions.iter_mut().try_for_each(PostgresSession::connect)) {
+            // Otherwise two members that start could each hold what the other one needs.
+            sessions.iter_mut().for_each(PostgresSession::disconnect);
+            if error.is_permanent() || !postgres_retry.wait() {
+                return Err(self.database_error(&error));
+            }
+        }
+        sessions.truncate(REGISTER_CONNECTIONS);
+        *self.reserved.lock() = sessions;
+        Ok(())
+    }
+
     /// The connection for leases and the routing table.
     fn register_session(&mut self) -> std::io::Result<&mut PostgresSession> {
         Ok(match &mut self.register {
             Some(session) => session,
-            empty => {
-                empty.insert(PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?)
-            }
+            empty => empty.insert(match self.reserved.lock().pop() {
+                Some(session) => session,
+                None => PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Register)?,
+            }),
         })
     }
 
@@ -250,7 +287,7 @@ async fn claim_standalone_lanes(connection: &mut PostgresConnection) -> Result<R
 
 impl Clone for PostgresStore {
     fn clone(&self) -> Self {
-        Self { target: Arc::clone(&self.target), register: None }
+        Self { target: Arc::clone(&self.target), register: None, reserved: Arc::clone(&self.reserved) }
     }
 }
 

@@ -3,6 +3,7 @@
 //! It has its own runtime, which runs only during a call. There is nothing to do between calls.
 
 use super::config::PostgresContext;
+use super::connect_failure::ConnectFailure;
 use super::dial::{self, PostgresEndpoint, RawConnection};
 pub(super) use super::error::DatabaseError;
 use super::migrate;
@@ -158,8 +159,10 @@ impl PostgresSession {
                 self.target.primary.forget_host();
                 let (count, since) = self.failures.get_or_insert((0, began));
                 *count = count.saturating_add(1);
-                if *count >= OUTAGE_FAILURES {
-                    self.target.outage.record_failure(error, *since);
+                match error {
+                    _ if *count < OUTAGE_FAILURES => {}
+                    DatabaseError::NoConnection(_) => self.target.outage.record_shortage(error, *since),
+                    _ => self.target.outage.record_failure(error, *since),
                 }
             }
         }
@@ -205,6 +208,11 @@ impl PostgresSession {
             }
             result
         })
+    }
+
+    /// Opens the connection, unless it is open.
+    pub(super) fn connect(&mut self) -> Result<(), DatabaseError> {
+        self.run(self.target.statement_timeout, async |_| Ok(()))
     }
 
     /// Closes the connection. The next call opens another.
@@ -287,8 +295,11 @@ pub(super) async fn connect_host(
             WalTimeline::query(&connection.client).await.map_err(|error| DatabaseError::from(&error))?;
         Ok(connection)
     };
-    let silent =
-        |_| Err(DatabaseError::Transient("the database cannot be reached: it does not respond".to_owned()));
+    let silent = |_| {
+        let error =
+            DatabaseError::Transient("the database cannot be reached: it does not respond".to_owned());
+        Err(ConnectFailure::Address.explain(error, context))
+    };
     timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(silent)
 }
 
@@ -340,7 +351,7 @@ async fn connect_primary(
     Ok(connection)
 }
 
-async fn connect(
+pub(super) async fn connect(
     context: &PostgresContext,
     purpose: ConnectionPurpose,
 ) -> Result<PostgresConnection, DatabaseError> {

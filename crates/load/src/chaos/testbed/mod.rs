@@ -50,6 +50,8 @@ pub(crate) struct TestbedSpec {
     pub(crate) store: StoreKind,
     /// The script of a database of several nodes.
     pub(crate) script: Option<PathBuf>,
+    /// The pool size of a PgBouncer in front of the single PostgreSQL.
+    pub(crate) pool_size: Option<u16>,
     pub(crate) members: usize,
     pub(crate) accounts: usize,
     pub(crate) has_other_server: bool,

@@ -82,6 +82,8 @@ pub(crate) struct TestbedPostgres {
     instances: Mutex<(PostgresInstance, PostgresInstance)>,
     /// The address of the primary server, to which the proxies lead.
     pub(super) primary: watch::Sender<Vec<SocketAddr>>,
+    /// A PgBouncer, which has the address of the standby. The proxies lead to it instead.
+    pooler: Option<GuardedProcess>,
 }
 
 impl TestbedPostgres {
@@ -92,6 +94,11 @@ impl TestbedPostgres {
         [first, second]: [SocketAddr; 2],
         spec: &TestbedSpec,
     ) -> Result<Self, String> {
+        if spec.has_standby && spec.pool_size.is_some() {
+            return Err(
+                "the faults database-failover and standby-loss cannot be used with --pool-size".to_owned()
+            );
+        }
         let password = super::secret()?;
         let folder = guard.folder.join(DATABASE_FOLDER);
         private_folder(&folder)?;
@@ -109,8 +116,8 @@ impl TestbedPostgres {
             Ok(PostgresInstance { data: disk.folder().join(name), address, process: None, disk: Some(disk) })
         };
         let instances = Mutex::new((instance("a", first).await?, instance("b", second).await?));
-        let database =
-            Self { installation, guard, password, instances, primary: watch::Sender::new(vec![first]) };
+        let primary = watch::Sender::new(vec![first]);
+        let mut database = Self { installation, guard, password, instances, primary, pooler: None };
         {
             let (primary, standby) = &mut *database.instances.lock().await;
             let mut initdb = database.command("initdb");
@@ -129,7 +136,36 @@ impl TestbedPostgres {
                 database.start_standby(standby, primary).await?;
             }
         }
+        if let Some(size) = spec.pool_size {
+            database.pooler = Some(database.start_pooler(second, first, size)?);
+            database.primary.send_replace(vec![second]);
+        }
         Ok(database)
+    }
+
+    /// Starts PgBouncer with its defaults, except for the size. The members retry until it listens.
+    fn start_pooler(&self, at: SocketAddr, primary: SocketAddr, size: u16) -> Result<GuardedProcess, String> {
+        let [users, settings] =
+            ["users", "pgbouncer.ini"].map(|name| self.guard.folder.join(DATABASE_FOLDER).join(name));
+        write(&users, &format!("\"stentor\" \"{}\"\n", self.password))?;
+        let text = format!(
+            "[databases]\npostgres = host={} port={}\n[pgbouncer]\nlisten_addr = {}\nlisten_port = {}\n\
+             unix_socket_dir =\nauth_type = scram-sha-256\nauth_file = {}\ndefault_pool_size = {size}\n",
+            primary.ip(),
+            primary.port(),
+            at.ip(),
+            at.port(),
+            users.display()
+        );
+        write(&settings, &text)?;
+        for file in [&users, &settings] {
+            self.installation.give_to_owner(file)?;
+        }
+        // Debian has it outside an ordinary user's path.
+        let program =
+            Some("/usr/sbin/pgbouncer").filter(|path| Path::new(path).exists()).unwrap_or("pgbouncer");
+        let mut pooler = self.as_owner(Command::new(program));
+        GuardedProcess::spawn(&self.guard, pooler.arg(settings), &self.log(), KillSignal::Quit)
     }
 
     fn command(&self, program: &str) -> Command {
