@@ -19,7 +19,8 @@ PROVOKED = {
     "StentorUnavailable", "StentorDown", "StentorNotReady", "StentorLeaseExpired", "StentorMemberMissing",
     "StentorMembersUnlinked",
 }
-NEVER = {"StentorNotMonitored", "StentorCertificateExpiring", "StentorDataUnreadable", "StentorUploadsRefused"}
+NEVER = {"StentorNotMonitored", "StentorCertificateExpiring", "StentorDataUnreadable", "StentorUploadsRefused",
+         "StentorUploadsFailing"}
 VARIABLES = {"$job": "stentor", "$instance": ".*", "$__rate_interval": "10s"}
 
 

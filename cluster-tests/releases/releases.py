@@ -43,6 +43,7 @@ import sequences
 TOURS = {
     "operations": operations.play,
     "warnings": result_warnings.play,
+    "bucket": result_warnings.play_bucket,
     "notices": notices.play,
     "alerts": alerts.play_single,
     "cluster": alerts.play_cluster,

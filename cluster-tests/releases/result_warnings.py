@@ -1,5 +1,8 @@
 """Each warning in the result of an operation. A new warning needs a step here."""
 
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
 
 from harness import DOMAIN, PASSWORD, Person
@@ -9,6 +12,7 @@ from tour import Tour, at, room, wait
 # One more than a group can have with shared contacts.
 LARGE_GROUP = 501
 PROFILE = '[[profile]]\ncertificate = "staff.crt"\nkey = "ec.key"\n'
+BUCKET = '[s3]\nbucket = "b"\nendpoint = "http://127.0.0.1:9000"\ncredentials_file = "s3.credentials"\n'
 
 
 def add(tour: Tour, *names: str) -> list[str]:
@@ -127,3 +131,31 @@ def play(session: Session) -> None:
     tour = Tour(session, PROFILE)
     for part in [accounts, rooms, nodes, sheets, groups, bans]:
         part(tour)
+
+
+class VersionedBucket(BaseHTTPRequestHandler):
+    """Looks empty, keeps what is deleted, and refuses to list those versions."""
+
+    def respond(self) -> None:
+        self.rfile.read(int(self.headers.get("content-length", 0)))
+        body = b"<ListBucketResult/>" if self.command == "GET" else b""
+        self.send_response(403 if "versions=" in self.path else 200)
+        self.send_header("x-amz-delete-marker", "true")
+        self.send_header("content-length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_GET = do_HEAD = do_PUT = do_DELETE = respond  # noqa: N815
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
+def play_bucket(session: Session) -> None:
+    bucket = ThreadingHTTPServer(("127.0.0.1", 9000), VersionedBucket)
+    threading.Thread(target=bucket.serve_forever, daemon=True).start()
+    Path("s3.credentials").touch(0o600)
+    Path("s3.credentials").write_text("aws_access_key_id = id\naws_secret_access_key = secret\n")
+    tour = Tour(session, BUCKET)
+    (erased,) = add(tour, "erased")
+    tour.step("user.remove, everywhere with old versions", jid=erased, everywhere=True)

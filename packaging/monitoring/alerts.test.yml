@@ -353,6 +353,19 @@ tests:
             exp_annotations: { summary: "a has refused files, because there is no space." }
       - { alertname: StentorUploadsRefused, eval_time: 15m, exp_alerts: [] }
 
+  - name: failed uploads are reported for ten minutes
+    interval: 1m
+    input_series:
+      - { series: 'stentor_uploads_failed_total{job="stentor", instance="a"}', values: 0 0 5x18 }
+    alert_rule_test:
+      - { alertname: StentorUploadsFailing, eval_time: 1m, exp_alerts: [] }
+      - alertname: StentorUploadsFailing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: stentor, instance: a }
+            exp_annotations: { summary: "The disk or the bucket of a has not taken files." }
+      - { alertname: StentorUploadsFailing, eval_time: 15m, exp_alerts: [] }
+
   - name: a backup is overdue until one succeeds
     interval: 1m
     input_series:

@@ -142,3 +142,7 @@ groups:
         expr: increase(stentor_uploads_refused_total[10m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has refused files, because there is no space." }
+      - alert: StentorUploadsFailing
+        expr: increase(stentor_uploads_failed_total[10m]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "The disk or the bucket of {{ $labels.instance }} has not taken files." }

@@ -8,7 +8,7 @@ use super::Config;
 use super::access_key::{key_in_environment, key_in_file};
 use super::certificate::{FileChecker, FileSensitivity};
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
-use super::rule::{OptionalRule, PathRule};
+use super::rule::{BoolRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
 use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
@@ -25,11 +25,22 @@ pub struct S3Config {
     pub region: String,
     /// The file with the access key. `None` means that the key is read from environment variables.
     pub credentials_file: Option<PathBuf>,
+    /// True if the bucket's name is a part of the host name, and not of the path.
+    pub virtual_host: bool,
+    /// True if each deletion also deletes the old versions that the bucket keeps.
+    pub delete_versions: bool,
 }
 
 impl Default for S3Config {
     fn default() -> Self {
-        Self { bucket: None, endpoint: None, region: "us-east-1".to_owned(), credentials_file: None }
+        Self {
+            bucket: None,
+            endpoint: None,
+            region: "us-east-1".to_owned(),
+            credentials_file: None,
+            virtual_host: false,
+            delete_versions: false,
+        }
     }
 }
 
@@ -45,6 +56,8 @@ impl ConfigSection for S3Config {
             "credentials_file",
             &FieldBinding(|config: &mut Self| &mut config.credentials_file, OptionalRule(PathRule)),
         ),
+        restart("virtual_host", &FieldBinding(|config: &mut Self| &mut config.virtual_host, BoolRule)),
+        restart("delete_versions", &FieldBinding(|config: &mut Self| &mut config.delete_versions, BoolRule)),
     ];
 }
 
@@ -67,7 +80,14 @@ impl S3Config {
             }
             None => key_in_environment()?,
         };
-        Ok(Some(S3Bucket { endpoint, name, region: self.region.clone(), key }))
+        Ok(Some(S3Bucket {
+            endpoint,
+            name,
+            region: self.region.clone(),
+            key,
+            is_virtual_host: self.virtual_host,
+            deletes_versions: self.delete_versions,
+        }))
     }
 }
 
@@ -116,25 +136,30 @@ pub(super) fn check_key(config: &S3Config, table: Option<&ConfigNode>) -> Vec<Co
 /// Checks the bucket at the S3 server. If that does not respond, it is only a warning, because Stentor can start
 /// without it.
 pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
-    let error = check_bucket(config.open().ok()??).err()?;
-    let (severity, allowed) = match error {
-        BucketError::Unavailable { .. } => (DiagnosticSeverity::Warning, ""),
-        BucketError::Rejected { .. } => (
+    let (severity, message, allowed) = match check_bucket(config.open().ok()??) {
+        Ok(false) => return None,
+        Ok(true) => {
+            let message = "keeps each deleted or expired file as an old version; only an erasure deletes those. Set \
+                           s3.delete_versions = true, unless a lifecycle rule of the bucket deletes them";
+            (DiagnosticSeverity::Warning, message.to_owned(), "")
+        }
+        Err(error @ BucketError::Unavailable { .. }) => (DiagnosticSeverity::Warning, error.to_string(), ""),
+        Err(error @ BucketError::Rejected { .. }) => (
             DiagnosticSeverity::Error,
-            "an existing bucket for which the access key has list, read, write and delete permissions",
+            error.to_string(),
+            "an existing bucket in which the access key can list, read, write and delete",
         ),
-        BucketError::WrongRegion { .. } => {
-            (DiagnosticSeverity::Error, "the region of the bucket, and its endpoint")
+        Err(error @ BucketError::WrongRegion { .. }) => {
+            (DiagnosticSeverity::Error, error.to_string(), "the region of the bucket, and its endpoint")
         }
     };
     let setting = "s3.bucket".to_owned();
-    let allowed = allowed.to_owned();
     Some(ConfigDiagnostic {
         severity,
         location: SourceLocation::Whole,
         setting,
-        message: error.to_string(),
-        allowed,
+        message,
+        allowed: allowed.to_owned(),
     })
 }
 

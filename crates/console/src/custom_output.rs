@@ -244,7 +244,7 @@ fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
     );
     let mut table =
         TableCard::new(&title, &["File", "Uploaded", "Size"], "The account has uploaded nothing.");
-    for FileEntry { name, file_name, account, bytes: size, time } in files {
+    for FileEntry { name, file_name, account, bytes: size, time, .. } in files {
         let file_name = file_name.as_deref();
         // In a path, a plus is not a space.
         let encoded: String =

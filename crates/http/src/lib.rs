@@ -25,12 +25,12 @@ pub use challenges::AcmeChallengeSource;
 pub use metrics::{Metric, MetricKind};
 pub use public::{
     AccessKeyReader, AccountFileUsage, AccountLinkError, AccountLinkFuture, BoshHandler, BoshResponseFuture,
-    BucketError, ConnectionFactory, ConnectionPurpose, ExtraRoutes, HttpIo, InvitationBackend,
-    InvitationDetails, OperatorBranding, PageLanguage, PageLayout, PasswordResetBackend,
+    BucketError, ConnectionFactory, ConnectionPurpose, CopiedFiles, DeletedFiles, ExtraRoutes, HttpIo,
+    InvitationBackend, InvitationDetails, OperatorBranding, PageLanguage, PageLayout, PasswordResetBackend,
     PasswordResetRequest, PublicHttpServer, PublicSite, RemovedAccountLookup, S3AccessKey, S3Bucket,
     SignupRequest, SiteDomain, SiteDomainSource, UploadAdmin, UploadAdminError, UploadExpiryTime,
     UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile,
-    UsageRanking, check_bucket, stored_file_name,
+    UsageRanking, check_bucket, copy_to_bucket, stored_file_name,
 };
 pub use server::PlainHttpServer;
 pub use source::{LocalFuture, OpsSource};

@@ -80,6 +80,9 @@ pub const BUCKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// normal.
 pub const BUCKET_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
+/// How long a failed upload is reported, unless another one succeeds.
+pub const UPLOAD_FAILURE_TTL: Duration = Duration::from_secs(3_600);
+
 /// Bytes of an upload that stay in memory, so that they can be sent to the S3 server again.
 pub const BUCKET_COPY_BYTES_MAX: usize = 32 * 1024 * 1024;
 

@@ -13,11 +13,18 @@ pub struct UploadSpace {
     limit: AtomicU64,
     on_disk: AtomicU64,
     rejected: AtomicU64,
+    failed: AtomicU64,
 }
 
 impl Default for UploadSpace {
     fn default() -> Self {
-        Self { used: 0.into(), limit: UNLIMITED.into(), on_disk: UNLIMITED.into(), rejected: 0.into() }
+        Self {
+            used: 0.into(),
+            limit: UNLIMITED.into(),
+            on_disk: UNLIMITED.into(),
+            rejected: 0.into(),
+            failed: 0.into(),
+        }
     }
 }
 
@@ -44,6 +51,16 @@ impl UploadSpace {
     /// The number of files that were refused since the start of the process.
     pub fn rejected(&self) -> u64 {
         self.rejected.load(Relaxed)
+    }
+
+    /// Counts a file that the disk or the bucket has not taken.
+    pub fn record_failure(&self) {
+        self.failed.fetch_add(1, Relaxed);
+    }
+
+    /// The number of those files since the start of the process.
+    pub fn failed(&self) -> u64 {
+        self.failed.load(Relaxed)
     }
 
     /// Sets the size of all files. Only one thread may do that.

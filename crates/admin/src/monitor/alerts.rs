@@ -20,6 +20,7 @@ use crate::{AdminContext, OperationResult, backups};
 pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(certificate_files(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(disks(context)) },
+    HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(uploads(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(damage(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
@@ -77,6 +78,12 @@ async fn disks(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
         alerts.extend(space("The space for uploads", free, used_bytes.saturating_add(free)));
     }
     Ok(alerts)
+}
+
+async fn uploads(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let Some(files) = &context.files else { return Ok(Vec::new()) };
+    let alert = |reason| AlertSubject::Disk.warning(format!("The last upload has failed: {reason}."));
+    Ok(Vec::from_iter(files.recent_failure().await?.map(alert)))
 }
 
 const RESTART_ADVICE: &str = "Restart the server to apply the changed settings";

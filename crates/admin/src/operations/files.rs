@@ -94,17 +94,27 @@ pub struct FileEntry {
     /// The original file name, if known.
     #[serde(default)]
     pub file_name: Option<String>,
-    /// The account that uploaded the file.
+    /// The account that uploaded the file. It is empty for a file that was copied into the storage by hand.
     pub account: String,
     /// The file's size in bytes.
     pub bytes: u64,
     /// When the file was uploaded.
     pub time: String,
+    /// True if the file was deleted, but its bucket keeps it as an old version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_version_kept: bool,
 }
 
 impl From<UploadedFile> for FileEntry {
     fn from(UploadedFile { account, name, bytes, time }: UploadedFile) -> Self {
-        Self { name, file_name: None, account, bytes, time: format_timestamp(time.as_millis() as u64) }
+        Self {
+            name,
+            file_name: None,
+            account,
+            bytes,
+            time: format_timestamp(time.as_millis() as u64),
+            is_version_kept: false,
+        }
     }
 }
 
@@ -189,16 +199,28 @@ impl Operation for Delete {
         let name = self.file.0;
         let account = self.account.map(|account| account.to_string());
         let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
-        let deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
-        deleted.map(Into::into).ok_or_else(|| {
+        let mut deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
+        let entry =
+            |file: UploadedFile| FileEntry { is_version_kept: deleted.are_versions_kept, ..file.into() };
+        deleted.files.pop().map(entry).ok_or_else(|| {
             ControlError::not_found(format!(
                 "there is no such file{whose}; it may have expired or been deleted"
             ))
         })
     }
 
-    fn format_output(&self, FileEntry { account, bytes, time, .. }: &FileEntry) -> Vec<String> {
-        vec![format!("deleted a file of {}, which {account} uploaded at {time}", size(*bytes))]
+    fn format_output(
+        &self,
+        FileEntry { account, bytes, time, is_version_kept, .. }: &FileEntry,
+    ) -> Vec<String> {
+        let account = if account.is_empty() { "an unknown account" } else { account };
+        let mut lines =
+            vec![format!("deleted a file of {}, which {account} uploaded at {time}", size(*bytes))];
+        if *is_version_kept {
+            lines
+                .push("the bucket keeps it as an old version; see the setting s3.delete_versions".to_owned());
+        }
+        lines
     }
 }
 

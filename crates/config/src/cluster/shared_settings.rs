@@ -117,7 +117,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
         "listen proxies public_url name logo terms_url chat uploads disk_reserve_bytes connections_max \
          bosh_sessions_max relayed_requests_max other_names",
     ),
-    section("s3", "bucket endpoint", "region credentials_file"),
+    section("s3", "bucket endpoint delete_versions", "region credentials_file virtual_host"),
     section(
         "federation",
         "enabled proof certificate either blocked authorities wait_seconds_max strangers private_addresses servers",

@@ -25,9 +25,10 @@ pub use page::{OperatorBranding, PageLayout};
 pub use reset::{PasswordResetBackend, PasswordResetRequest};
 pub use site::{ExtraRoutes, PublicSite, SiteDomain, SiteDomainSource};
 pub use uploads::{
-    AccessKeyReader, AccountFileUsage, BucketError, RemovedAccountLookup, S3AccessKey, S3Bucket, UploadAdmin,
-    UploadAdminError, UploadExpiryTime, UploadLocation, UploadQuota, UploadQuotaSource, UploadSettings,
-    UploadSlotCheck, UploadedFile, UsageRanking, check_bucket, stored_file_name,
+    AccessKeyReader, AccountFileUsage, BucketError, CopiedFiles, DeletedFiles, RemovedAccountLookup,
+    S3AccessKey, S3Bucket, UploadAdmin, UploadAdminError, UploadExpiryTime, UploadLocation, UploadQuota,
+    UploadQuotaSource, UploadSettings, UploadSlotCheck, UploadedFile, UsageRanking, check_bucket,
+    copy_to_bucket, stored_file_name,
 };
 
 use std::net::{IpAddr, SocketAddr};

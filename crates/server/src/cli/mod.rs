@@ -101,6 +101,7 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
             restore_undone::run(&path, &later, output)
         }
         LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),
+        LocalCommand::Store(StoreCommand::CopyUploads) => store::copy_uploads(&source.read()?.config, output),
         LocalCommand::Store(StoreCommand::Upgrade) => store_upgrade::run(&source.read()?.config, output),
         LocalCommand::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
         LocalCommand::Import(import) => {

@@ -1,9 +1,10 @@
-//! `stentor store check`, and access to the store: through the running server, or directly if none runs.
+//! `stentor store check` and `copy-uploads`, and access to the store: through the running server, or directly if none runs.
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
 use stentor_admin::operations::store::Check;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
+use stentor_http::{CopiedFiles, copy_to_bucket};
 use stentor_store::Store;
 
 use super::{ConfigSource, restore};
@@ -24,6 +25,26 @@ pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), Cli
     output.print(&report, |report| check.format_output(report))?;
     let advice = "the store is damaged: see \"A damaged disk\" in docs/troubleshooting.md";
     if report.damage.is_empty() { Ok(()) } else { Err(CliError::new(ControlErrorKind::Fault, advice)) }
+}
+
+/// Copies the uploaded files from the folder into the bucket.
+pub(super) fn copy_uploads(config: &Config, output: &CliOutput) -> Result<(), CliError> {
+    let refused = |message: String| CliError::new(ControlErrorKind::Refused, message);
+    let bucket = config.s3.open().map_err(refused)?;
+    let bucket =
+        bucket.ok_or_else(|| refused("there is no bucket to copy to; name one under [s3]".to_owned()))?;
+    let folder = &config.web.uploads;
+    if let Err(error) = std::fs::read_dir(folder.join("owners")) {
+        return Err(refused(format!(
+            "{} is no folder of uploads: {error}. Check web.uploads",
+            folder.display()
+        )));
+    }
+    let CopiedFiles { sent, present } = copy_to_bucket(folder.clone(), bucket)
+        .map_err(|error| CliError::new(ControlErrorKind::Unavailable, error.to_string()))?;
+    output.print(&serde_json::json!({ "sent": sent, "present": present }), |_| {
+        vec![format!("files sent to the bucket: {sent}; already there: {present}")]
+    })
 }
 
 pub(super) fn store_access(source: &ConfigSource, output: &CliOutput) -> Result<StoreAccess, CliError> {

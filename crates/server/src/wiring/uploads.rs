@@ -30,6 +30,7 @@ pub(crate) fn settings(
         return Ok(None);
     }
     let bucket = config.s3.open().map_err(|why| unusable_file(Path::new("s3.credentials_file"), why))?;
+    let former_folder = bucket.is_some().then(|| config.web.uploads.clone());
     let location =
         bucket.map_or_else(|| UploadLocation::Folder(config.web.uploads.clone()), UploadLocation::Bucket);
     location.prepare().map_err(|error| unusable_file(&config.web.uploads, error))?;
@@ -37,6 +38,7 @@ pub(crate) fn settings(
     let read_key = AccessKeyReader(Arc::new(move || Some(s3.open().ok()??.key)));
     Ok(Some(UploadSettings {
         location,
+        former_folder,
         key,
         domains: Arc::new(LiveDomainTable(runtime_handle.clone())),
         bytes_max: Some(config.web.uploads_bytes_max).filter(|bytes| *bytes > 0),
@@ -88,15 +90,23 @@ pub(super) fn metrics(runtime_handle: &RuntimeHandle) -> Vec<Metric> {
     let Some(UploadStatus { used_bytes, free_bytes }) = UploadStatus::collect(runtime_handle) else {
         return Vec::new();
     };
-    let refused = runtime_handle.hosts().upload_space.rejected() as f64;
-    let refused = Metric::gauge(
-        "stentor_uploads_refused_total",
-        "Uploads that were refused for lack of space",
-        refused,
-    );
+    let hosts = runtime_handle.hosts();
+    let counter = |name, help, count: u64| Metric {
+        kind: MetricKind::Counter,
+        ..Metric::gauge(name, help, count as f64)
+    };
     let mut metrics = vec![
         Metric::gauge("stentor_uploads_used_bytes", "The size of all uploaded files", used_bytes as f64),
-        Metric { kind: MetricKind::Counter, ..refused },
+        counter(
+            "stentor_uploads_refused_total",
+            "Uploads that were refused for lack of space",
+            hosts.upload_space.rejected(),
+        ),
+        counter(
+            "stentor_uploads_failed_total",
+            "Uploads that the disk or the bucket did not take",
+            hosts.upload_space.failed(),
+        ),
     ];
     let free =
         |bytes| Metric::gauge("stentor_uploads_free_bytes", "The remaining space for uploads", bytes as f64);

@@ -14,7 +14,7 @@ use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
 use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::accounts::{DisableAccount, RecordErasure};
-use stentor_http::UploadAdminError;
+use stentor_http::{BucketError, UploadAdminError};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
@@ -54,12 +54,12 @@ pub(super) fn check_erasable(context: &AdminContext, account: &BareJid) -> Opera
     Ok(())
 }
 
-/// Erases a removed account from all that the caller may change. Returns the warning about the reports that this ends.
+/// Erases a removed account from all that the caller may change. Returns the warnings.
 pub(super) async fn erase_everywhere(
     context: &AdminContext,
     caller: &Caller,
     person: &BareJid,
-) -> OperationResult<Option<String>> {
+) -> OperationResult<Vec<String>> {
     let scope = context.scope(None, caller)?;
     let scope = scope.as_deref();
     if context.administration.level() >= FormatLevel::NEWEST {
@@ -74,9 +74,18 @@ pub(super) async fn erase_everywhere(
     nodes::erase_from_all(context, caller, scope, person).await?;
     accounts::erase_from_all(context, caller, scope, person, &identities).await?;
     rooms::erase_from(context, &rooms, person).await?;
-    erase_files(context, person).await?;
+    let mut warnings =
+        Vec::from_iter(erase_files(context, person).await?.as_ref().map(kept_versions_warning));
     // This comes last, because only the attempt that dismisses a report can name it.
-    Ok(ended_reports_warning(&reports::dismiss_involving(context, person, scope).await?))
+    warnings.extend(ended_reports_warning(&reports::dismiss_involving(context, person, scope).await?));
+    Ok(warnings)
+}
+
+fn kept_versions_warning(refusal: &BucketError) -> String {
+    format!(
+        "the bucket still has old versions of the person's files, file names and address, because {refusal}. Allow \
+         the access key to list and delete versions, and erase the account again"
+    )
 }
 
 fn ended_reports_warning(ended: &[ReportEntry]) -> Option<String> {
@@ -101,11 +110,12 @@ pub(super) fn left_out_warning(person: &str) -> String {
     format!("{person} is left out, because the account was erased")
 }
 
-async fn erase_files(context: &AdminContext, person: &BareJid) -> OperationResult<()> {
-    let Some(files) = &context.files else { return Ok(()) };
+/// Returns the bucket's refusal if it keeps old versions.
+async fn erase_files(context: &AdminContext, person: &BareJid) -> OperationResult<Option<BucketError>> {
+    let Some(files) = &context.files else { return Ok(None) };
     match files.erase_account(person.to_string()).await {
-        Ok(()) | Err(UploadAdminError::Disabled) => Ok(()),
-        Err(error) => Err(error.into()),
+        Err(UploadAdminError::Disabled) => Ok(None),
+        erased => Ok(erased?),
     }
 }
 

@@ -12,8 +12,8 @@ use stentor_transfer::{FileRequest, FileResponse};
 use tokio::sync::{mpsc, oneshot};
 
 use super::storage::StorageFuture;
-use super::{UploadError, UploadManager, UploadedFile, expiry_index, transfer};
-use crate::limits::{FILE_JOBS_MAX, OWNER_DOMAINS_MAX};
+use super::{BucketError, UploadError, UploadManager, UploadedFile, expiry_index, transfer};
+use crate::limits::{FILE_JOBS_MAX, OWNER_DOMAINS_MAX, UPLOAD_FAILURE_TTL};
 
 /// A job for the upload thread.
 pub(in crate::public) type UploadAdminJob =
@@ -59,6 +59,15 @@ pub struct UsageRanking {
     pub all: AccountFileUsage,
 }
 
+/// The result of a deletion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedFiles {
+    /// The files, whose links no longer work.
+    pub files: Vec<UploadedFile>,
+    /// True if the bucket keeps them as old versions.
+    pub are_versions_kept: bool,
+}
+
 impl UploadAdmin {
     /// The files of an account, the newest first.
     ///
@@ -95,8 +104,7 @@ impl UploadAdmin {
         self.run(move |uploads| Box::pin(async move { uploads.rank(domain.as_deref(), limit).await })).await
     }
 
-    /// Deletes the file with this name, and returns it. `None` if it does not exist, or does not belong to `account` or
-    /// to an account of `domain`.
+    /// Deletes the file with this name, unless it does not belong to `account` or to an account of `domain`.
     ///
     /// # Errors
     /// See [`UploadAdminError`].
@@ -105,7 +113,7 @@ impl UploadAdmin {
         name: String,
         account: Option<String>,
         domain: Option<String>,
-    ) -> Result<Option<UploadedFile>, UploadAdminError> {
+    ) -> Result<DeletedFiles, UploadAdminError> {
         self.run(move |uploads| {
             Box::pin(async move {
                 let mut found = match account {
@@ -113,7 +121,7 @@ impl UploadAdmin {
                     None => uploads.find(&name, domain.as_deref()).await?,
                 };
                 found.retain(|file| is_in_domain(domain.as_deref(), file));
-                Ok(uploads.delete(found).await?.pop())
+                uploads.delete(found).await
             })
         })
         .await
@@ -132,17 +140,18 @@ impl UploadAdmin {
             Box::pin(async move {
                 let mut files = uploads.storage.account_files(&account).await?;
                 files.retain(|file| file.time >= since);
-                uploads.delete(files).await
+                Ok(uploads.delete(files).await?.files)
             })
         })
         .await
     }
 
-    /// Deletes the files of a removed account, and all notes that name it. This lists the notes of its domain.
+    /// Deletes the files of a removed account, all notes that name it, and their old versions. This lists the notes of
+    /// its domain. Returns the bucket's refusal if it keeps the versions.
     ///
     /// # Errors
     /// See [`UploadAdminError`].
-    pub async fn erase_account(&self, account: String) -> Result<(), UploadAdminError> {
+    pub async fn erase_account(&self, account: String) -> Result<Option<BucketError>, UploadAdminError> {
         self.run(move |uploads| Box::pin(async move { uploads.erase_account(&account).await })).await
     }
 
@@ -155,6 +164,19 @@ impl UploadAdmin {
             Box::pin(async move {
                 transfer::handle_request(&uploads, &mut *uploads.current_import.lock().await, request).await
             })
+        })
+        .await
+    }
+
+    /// Why the storage has refused the last upload, if that was recent.
+    ///
+    /// # Errors
+    /// See [`UploadAdminError`].
+    pub async fn recent_failure(&self) -> Result<Option<String>, UploadAdminError> {
+        self.run(|uploads| {
+            let failure = uploads.last_failure.borrow().clone();
+            let recent = failure.filter(|(at, _)| at.elapsed() < UPLOAD_FAILURE_TTL);
+            Box::pin(std::future::ready(Ok(recent.map(|(_, reason)| reason))))
         })
         .await
     }
@@ -263,9 +285,8 @@ impl UploadManager {
     /// The upload attempts for the file with this name, whose account is unknown. A name does not show its owner, but
     /// the expiry notes say who has uploaded something in the file's hour. Only if that fails are all files listed.
     async fn find(&self, name: &str, domain: Option<&str>) -> Result<Vec<UploadedFile>, UploadError> {
-        let Some(hour) = self.storage.upload_time(name).await?.map(expiry_index::hour) else {
-            return Ok(Vec::new());
-        };
+        let Some(unowned) = self.storage.describe(name).await? else { return Ok(Vec::new()) };
+        let hour = expiry_index::hour(unowned.time);
         let domains = domain.map_or_else(|| self.quotas.domains(), |domain| vec![domain.to_owned()]);
         for domain in domains.iter().take(OWNER_DOMAINS_MAX) {
             for hour in [hour, hour + 1] {
@@ -286,27 +307,14 @@ impl UploadManager {
                 return self.upload_attempts(name, &file.account).await;
             }
         }
-        Ok(Vec::new())
+        Ok(vec![unowned])
     }
 
-    async fn erase_account(&self, account: &str) -> Result<(), UploadError> {
-        self.delete(self.storage.account_files(account).await?).await?;
-        self.remove_file_names(account).await?;
-        let mut batches = self.storage.list_notes(expiry_index::folder(expiry_index::domain(account)));
-        while let Some(notes) = batches.try_next().await? {
-            for (hour, owner) in notes.iter().filter_map(|name| expiry_index::read(name)) {
-                if owner == account {
-                    self.storage.remove_note(expiry_index::path(account, hour)).await?;
-                }
-            }
-        }
-        self.storage.remove_owner(account).await
-    }
-
-    async fn delete(&self, files: Vec<UploadedFile>) -> Result<Vec<UploadedFile>, UploadError> {
+    pub(super) async fn delete(&self, files: Vec<UploadedFile>) -> Result<DeletedFiles, UploadError> {
+        let mut are_versions_kept = false;
         for file in &files {
-            self.try_remove(file, "an operator deleted it").await?;
+            are_versions_kept |= self.try_remove(file, "an operator deleted it").await?;
         }
-        Ok(distinct(files))
+        Ok(DeletedFiles { files: distinct(files), are_versions_kept })
     }
 }

@@ -2,6 +2,7 @@
 //! object for each upload, which names the account, the time and the size. So a list of names is enough to find an
 //! account's oldest files. `notes/` has the notes.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use actix_web::body::SizedStream;
@@ -16,10 +17,10 @@ use stentor_outbound::StatusCode;
 use stentor_outbound::header::{CONTENT_LENGTH, LAST_MODIFIED};
 use stentor_transfer::CHUNK_BYTES;
 
-use super::AccessKeyReader;
 use super::body::UploadBody;
-use super::s3::{BucketError, S3Client, body};
+use super::s3::{S3Client, S3Response, body};
 use super::storage::{NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile, path};
+use super::{AccessKeyReader, BucketError, expiry_index, file_names};
 
 /// The request headers that are forwarded to the S3 server.
 const FORWARDED_REQUEST_HEADERS: [&str; 5] =
@@ -43,7 +44,7 @@ impl UploadStorage for BucketStorage {
         Box::pin(self.serve(name, request))
     }
 
-    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>> {
+    fn describe<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<UploadedFile>> {
         Box::pin(async move {
             let Some(object) = path(name) else { return Ok(None) };
             let response = self.s3.head(&object, &[]).await?;
@@ -56,7 +57,12 @@ impl UploadStorage for BucketStorage {
                 .get(LAST_MODIFIED)
                 .and_then(|value| value.to_str().ok()?.parse::<HttpDate>().ok());
             let since = |time| SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH).ok();
-            Ok(Some(time.and_then(since).unwrap_or_default()))
+            Ok(Some(UploadedFile {
+                account: String::new(),
+                name: name.to_owned(),
+                bytes: content_length(&response).unwrap_or_default(),
+                time: time.and_then(since).unwrap_or_default(),
+            }))
         })
     }
 
@@ -84,13 +90,32 @@ impl UploadStorage for BucketStorage {
         self.list(OWNERS.to_owned(), parse_marker)
     }
 
-    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, bool> {
         Box::pin(async {
-            if let Some(object) = path(&file.name) {
-                self.s3.remove(&object).await?;
+            let is_kept = match path(&file.name) {
+                Some(object) => self.s3.remove(&object).await?,
+                None => false,
+            };
+            if !file.account.is_empty() {
+                self.s3.remove(&marker(file)).await?;
             }
-            self.s3.remove(&marker(file)).await?;
-            Ok(())
+            Ok(is_kept)
+        })
+    }
+
+    fn erase_versions<'a>(
+        &'a self,
+        account: &'a str,
+        unowned: &'a [UploadedFile],
+    ) -> StorageFuture<'a, Option<BucketError>> {
+        Box::pin(async move {
+            match self.remove_account_versions(account, unowned).await {
+                // A server without versioning may refuse these requests too.
+                Err(refusal @ BucketError::Rejected { .. }) => {
+                    Ok(self.s3.check().await.unwrap_or(true).then_some(refusal))
+                }
+                removed => Ok(removed.map(|()| None)?),
+            }
         })
     }
 
@@ -99,7 +124,7 @@ impl UploadStorage for BucketStorage {
     }
 
     fn remove_note(&self, path: String) -> StorageFuture<'_, ()> {
-        Box::pin(async move { Ok(self.s3.remove(&format!("{NOTES}/{path}")).await?) })
+        Box::pin(async move { Ok(self.s3.remove(&format!("{NOTES}/{path}")).await.map(drop)?) })
     }
 
     fn list_notes(&self, folder: String) -> LocalBoxStream<'_, Result<Vec<String>, UploadError>> {
@@ -124,7 +149,7 @@ impl BucketStorage {
             return Err(UploadError::AlreadyExists);
         }
         // In this order, every file can be found by its owner.
-        self.s3.create(&marker(file)).await?;
+        self.record_owner(file).await?;
         let stored = self.s3.store(&object, file.bytes, &mut body).await;
         let may_exist = match &stored {
             Ok(()) => true,
@@ -136,6 +161,36 @@ impl BucketStorage {
             let _ = self.s3.remove(&marker(file)).await;
         }
         stored
+    }
+
+    /// Makes a file one of its account's files.
+    pub(super) async fn record_owner(&self, file: &UploadedFile) -> Result<(), BucketError> {
+        self.s3.create(&marker(file)).await
+    }
+
+    /// The old versions of markers also name the files that were deleted earlier. So the markers go last.
+    async fn remove_account_versions(
+        &self,
+        account: &str,
+        unowned: &[UploadedFile],
+    ) -> Result<(), BucketError> {
+        let markers = self.s3.list_versions(&owner(account), |_| true).await?;
+        let owned = markers.iter().filter_map(|version| parse_marker(&version.object));
+        let files = owned.chain(unowned.iter().cloned());
+        for object in files.filter_map(|file| path(&file.name)).collect::<BTreeSet<_>>() {
+            self.s3.remove_versions_of(&object).await?;
+        }
+        let names = format!("{NOTES}/{}/", file_names::account_folder(account));
+        self.s3.remove_versions(self.s3.list_versions(&names, |_| true).await?).await?;
+        let hours = format!("{NOTES}/{}/", expiry_index::folder(expiry_index::domain(account)));
+        let is_own = |object: &str| {
+            object
+                .strip_prefix(&hours)
+                .and_then(expiry_index::read)
+                .is_some_and(|(_, owner)| owner == account)
+        };
+        self.s3.remove_versions(self.s3.list_versions(&hours, is_own).await?).await?;
+        self.s3.remove_versions(markers).await
     }
 
     async fn serve(&self, name: &str, request: &HttpRequest) -> Result<HttpResponse, UploadError> {
@@ -156,8 +211,7 @@ impl BucketStorage {
                 response.insert_header((name, value.as_bytes()));
             }
         }
-        let length =
-            s3_response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let length = content_length(&s3_response);
         match status {
             StatusCode::NOT_FOUND => Err(UploadError::NotFound),
             StatusCode::NOT_MODIFIED
@@ -187,6 +241,10 @@ impl BucketStorage {
         });
         pages.map_ok(move |objects| objects.iter().filter_map(|object| read(object)).collect()).boxed_local()
     }
+}
+
+fn content_length(response: &S3Response) -> Option<u64> {
+    response.headers().get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
 const OWNERS: &str = "owners/";

@@ -196,14 +196,20 @@ impl UploadManager {
         removed.is_ok()
     }
 
-    /// Deletes a file and logs the deletion. A failure is returned to the caller.
-    pub(super) async fn try_remove(&self, file: &UploadedFile, why: &'static str) -> Result<(), UploadError> {
+    /// Deletes a file and logs the deletion. Returns true if the storage keeps it as an old version.
+    pub(super) async fn try_remove(
+        &self,
+        file: &UploadedFile,
+        why: &'static str,
+    ) -> Result<bool, UploadError> {
         let UploadedFile { account, name, bytes, .. } = file;
-        self.storage.remove(file).await?;
-        self.remove_file_name(file).await;
-        self.record_usage(bytes.cast_signed().saturating_neg());
+        let is_version_kept = self.storage.remove(file).await?;
+        if !account.is_empty() {
+            self.remove_file_name(file).await;
+            self.record_usage(bytes.cast_signed().saturating_neg());
+        }
         tracing::info!(target: LOG_TARGET, %account, name, bytes, why, "removed an uploaded file");
-        Ok(())
+        Ok(is_version_kept)
     }
 }
 

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::TryStreamExt as _;
 
+use super::storage::UploadStorage;
 use super::{UploadError, UploadManager, UploadedFile};
 
 /// Bytes of a name that are kept. In base64, they still fit into the 255 bytes of a directory entry.
@@ -16,7 +17,7 @@ pub(super) fn account_folder(account: &str) -> String {
     format!("names/{}", URL_SAFE_NO_PAD.encode(account))
 }
 
-fn file_folder(file: &UploadedFile) -> String {
+pub(super) fn file_folder(file: &UploadedFile) -> String {
     format!("{}/{}", account_folder(&file.account), file.name)
 }
 
@@ -37,6 +38,14 @@ fn parse_note(note: &str) -> Option<(String, String)> {
     Some((file.to_owned(), decode_name(name)?))
 }
 
+/// Removes all notes within a folder.
+pub(super) async fn remove_notes_in(storage: &dyn UploadStorage, folder: String) -> Result<(), UploadError> {
+    for note in storage.list_notes(folder.clone()).try_concat().await? {
+        storage.remove_note(format!("{folder}/{note}")).await?;
+    }
+    Ok(())
+}
+
 impl UploadManager {
     pub(super) async fn store_file_name(&self, file: &UploadedFile, name: &str) {
         let note = format!("{}/{}", file_folder(file), URL_SAFE_NO_PAD.encode(shorten(name)));
@@ -50,25 +59,13 @@ impl UploadManager {
     }
 
     pub(super) async fn remove_file_name(&self, file: &UploadedFile) {
-        if let Err(error) = self.remove_notes_in(file_folder(file)).await {
+        if let Err(error) = remove_notes_in(&*self.storage, file_folder(file)).await {
             tracing::error!(
                 %error,
                 "could not remove the name of an uploaded file; run `stentor check` to test the upload \
                  storage"
             );
         }
-    }
-
-    /// Removes the names of all files of an account, also those that a failed removal has left.
-    pub(super) async fn remove_file_names(&self, account: &str) -> Result<(), UploadError> {
-        self.remove_notes_in(account_folder(account)).await
-    }
-
-    async fn remove_notes_in(&self, folder: String) -> Result<(), UploadError> {
-        for note in self.storage.list_notes(folder.clone()).try_concat().await? {
-            self.storage.remove_note(format!("{folder}/{note}")).await?;
-        }
-        Ok(())
     }
 
     /// The name of the account's file whose link has this random part.

@@ -76,11 +76,11 @@ impl UploadStorage for Arc<FolderStorage> {
         })
     }
 
-    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>> {
+    fn describe<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<UploadedFile>> {
         let path = self.file_path(name).ok();
-        Box::pin(blocking(self, move |_| match path.map(|path| path.metadata()?.modified()).transpose() {
+        Box::pin(blocking(self, move |_| match path.map(|path| file_at(&path, String::new())).transpose() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            time => Ok(time?.map(|time| time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())),
+            file => Ok(file?),
         }))
     }
 
@@ -114,7 +114,7 @@ impl UploadStorage for Arc<FolderStorage> {
         batches.boxed_local()
     }
 
-    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()> {
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, bool> {
         let published = self.file_path(&file.name);
         let link = self.owner_path(&file.account).join(&file.name);
         Box::pin(blocking(self, move |folder| {
@@ -123,7 +123,7 @@ impl UploadStorage for Arc<FolderStorage> {
             }
             ignoring(ErrorKind::NotFound, fs::remove_file(link))?;
             folder.measure_free_space();
-            Ok(())
+            Ok(false)
         }))
     }
 
@@ -205,6 +205,11 @@ async fn blocking<T: Send + 'static>(
 }
 
 impl FolderStorage {
+    /// The folder of a server that now uses a bucket. It gets no new files, so its space does not matter.
+    pub(super) fn former(path: PathBuf) -> Arc<Self> {
+        Arc::new(Self { path, reserve_bytes: None, space: Arc::default() })
+    }
+
     /// The path of a file.
     fn file_path(&self, name: &str) -> Result<PathBuf, UploadError> {
         Ok(self.path.join(storage::path(name).ok_or(UploadError::NotFound)?))
@@ -296,14 +301,14 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The files in the folder of an account.
 fn files(owner: &Path) -> io::Result<Vec<UploadedFile>> {
-    let mut files = Vec::new();
-    for path in entries(owner)? {
-        // Another member may have removed it meanwhile.
-        let Ok(metadata) = path.metadata() else { continue };
-        let time = metadata.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        files.push(UploadedFile { account: name(owner), name: name(&path), bytes: metadata.len(), time });
-    }
-    Ok(files)
+    // Another member may have removed one meanwhile.
+    Ok(entries(owner)?.iter().filter_map(|path| file_at(path, name(owner)).ok()).collect())
+}
+
+fn file_at(path: &Path, account: String) -> io::Result<UploadedFile> {
+    let metadata = path.metadata()?;
+    let time = metadata.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Ok(UploadedFile { account, name: name(path), bytes: metadata.len(), time })
 }
 
 fn name(path: &Path) -> String {

@@ -3,7 +3,10 @@
 mod admin;
 mod body;
 mod bucket;
+mod bucket_error;
+mod bucket_move;
 mod cleanup;
+mod erasure;
 mod expiry_index;
 mod file_names;
 mod folder;
@@ -14,11 +17,12 @@ mod signing;
 mod storage;
 mod transfer;
 mod usage;
+mod versions;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix_web::http::{ConnectionType, header};
 use actix_web::rt::spawn;
@@ -27,8 +31,9 @@ use stentor_files::unix_time;
 use stentor_upload::{UploadSigningKey, UploadSlot, UploadSpace};
 use tokio::sync::{Mutex, Notify, mpsc};
 
-pub use admin::{AccountFileUsage, UploadAdmin, UploadAdminError, UsageRanking};
-pub use s3::BucketError;
+pub use admin::{AccountFileUsage, DeletedFiles, UploadAdmin, UploadAdminError, UsageRanking};
+pub use bucket_error::BucketError;
+pub use bucket_move::{CopiedFiles, copy_to_bucket};
 pub use settings::{
     AccessKeyReader, RemovedAccountLookup, UploadExpiryTime, UploadLocation, UploadQuota, UploadQuotaSource,
     UploadSettings, UploadSlotCheck, check_bucket,
@@ -52,6 +57,8 @@ pub(super) struct UploadManager {
     current_import: Mutex<Option<transfer::FileImport>>,
     key: UploadSigningKey,
     storage: Box<dyn UploadStorage>,
+    /// See [`UploadSettings::former_folder`].
+    former_folder: Option<Arc<FolderStorage>>,
     quotas: Arc<dyn UploadQuotaSource>,
     removed: RemovedAccountLookup,
     slots: UploadSlotCheck,
@@ -62,6 +69,8 @@ pub(super) struct UploadManager {
     added: Cell<u64>,
     /// The uploads in flight by name, each with the signal that aborts it.
     attempts: RefCell<HashMap<String, Arc<Notify>>>,
+    /// When and why the storage has refused a file, unless it has taken one since.
+    last_failure: RefCell<Option<(Instant, String)>>,
 }
 
 impl UploadManager {
@@ -84,6 +93,7 @@ impl UploadManager {
         let uploads = web::Data::new(Self {
             key: settings.key,
             storage,
+            former_folder: settings.former_folder.map(FolderStorage::former),
             quotas: settings.domains,
             removed: settings.removed,
             slots: settings.slots,
@@ -92,6 +102,7 @@ impl UploadManager {
             usage: UsageTracker::new(),
             added: Cell::default(),
             attempts: RefCell::default(),
+            last_failure: RefCell::default(),
             current_import: Mutex::default(),
         });
         spawn(cleanup::clean_after_removals(uploads.clone(), removed));
@@ -169,6 +180,14 @@ impl UploadManager {
         }
         let body = UploadBody::new(payload, file.bytes, Arc::clone(&self.space), Arc::clone(&replaced));
         let stored = self.storage.store(file, body).await;
+        match &stored {
+            Ok(()) => *self.last_failure.borrow_mut() = None,
+            Err(error @ (UploadError::Disk(_) | UploadError::Bucket(_))) => {
+                self.space.record_failure();
+                *self.last_failure.borrow_mut() = Some((Instant::now(), error.to_string()));
+            }
+            Err(_) => {}
+        }
         let mut attempts = self.attempts.borrow_mut();
         if attempts.get(&file.name).is_some_and(|newest| Arc::ptr_eq(newest, &replaced)) {
             attempts.remove(&file.name);

@@ -31,6 +31,13 @@ impl<'a> ReplayableBody<'a> {
         self.copy.is_some()
     }
 
+    /// Waits for a new chunk, and adds it to the copy. Returns false if there is no copy, or no further chunk.
+    pub(super) async fn read_ahead(&mut self) -> Result<bool, UploadError> {
+        let Some(copy) = &self.copy else { return Ok(false) };
+        self.position = copy.len();
+        Ok(self.next_chunk().await?.is_some())
+    }
+
     /// The next chunk. Dropping the future loses no data.
     pub(super) async fn next_chunk(&mut self) -> Result<Option<Bytes>, UploadError> {
         let rest = self.copy.as_deref().and_then(|copy| copy.get(self.position..)).unwrap_or_default();

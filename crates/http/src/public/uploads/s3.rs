@@ -1,10 +1,11 @@
 //! A client for one bucket of an S3 server. The server gets a file in one request, so it never has a part of a file.
 //!
-//! A request is retried after a server error or a connection error. It is not retried after a timeout, because the
+//! A request is retried after a temporary error or a connection error. It is not retried after a timeout, because the
 //! user's client would give up meanwhile.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
+use std::time::Duration;
 
 use actix_web::rt::time::{sleep, timeout};
 use actix_web::web::Bytes;
@@ -16,54 +17,44 @@ use tokio::sync::mpsc;
 
 use super::UploadError;
 use super::body::UploadBody;
+use super::bucket_error::{BucketError, S3Refusal};
 use super::replay::ReplayableBody;
-use super::signing::{ObjectListPage, S3AccessKey, S3Bucket, error_code};
+use super::signing::{ObjectListPage, S3AccessKey, S3Bucket};
 use crate::limits::{BUCKET_RESPONSE_BYTES_MAX, BUCKET_RETRY_DELAYS, BUCKET_TIMEOUT};
 
-/// Why a request to an S3 server failed.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum BucketError {
-    /// The server is unreachable, did not respond in time, or has an error. It may have carried out the request.
-    #[error(
-        "cannot use the S3 server {endpoint}: {why}. Check s3.endpoint, and that this machine can reach it"
-    )]
-    Unavailable {
-        /// The server's address.
-        endpoint: String,
-        /// The error, or the HTTP status.
-        why: String,
-    },
-    /// The server did not carry out the request.
-    #[error(
-        "the S3 server {endpoint} refuses access to the bucket {bucket:?}: {why}; check the access \
-     key and its permissions"
-    )]
-    Rejected {
-        /// The server's address.
-        endpoint: String,
-        /// The bucket's name.
-        bucket: String,
-        /// The HTTP status, and the error code if there is one.
-        why: String,
-    },
-    /// The bucket is in another region. The server did not carry out the request.
-    #[error("the bucket {bucket:?} is in the region {region}: set s3.region and s3.endpoint to that region")]
-    WrongRegion {
-        /// The bucket's name.
-        bucket: String,
-        /// The bucket's region.
-        region: String,
-    },
-}
-
 /// The head of a response. Its body may still be in flight.
-type S3Response = Response<ResponseBody>;
+pub(super) type S3Response = Response<ResponseBody>;
 
 /// Names and values of headers that are not signed.
 type UnsignedHeaders<'a> = &'a [(&'a str, &'a [u8])];
 
-/// The result of one attempt to send a request. `None` if there was no response in time.
-type S3AttemptResult = Option<Result<S3Response, HttpCallError>>;
+/// Why one attempt to send a request failed.
+enum AttemptFailure {
+    Refused(S3Refusal),
+    Connection(HttpCallError),
+    NoResponse,
+}
+
+impl AttemptFailure {
+    fn is_retryable(&self) -> bool {
+        match self {
+            Self::Refused(refusal) => refusal.is_temporary(),
+            Self::Connection(_) => true,
+            Self::NoResponse => false,
+        }
+    }
+}
+
+/// The statuses that describe an object. Callers handle them, or pass them to [`S3Client::check_status`].
+const OBJECT_STATUSES: [StatusCode; 4] = [
+    StatusCode::NOT_MODIFIED,
+    StatusCode::NOT_FOUND,
+    StatusCode::PRECONDITION_FAILED,
+    StatusCode::RANGE_NOT_SATISFIABLE,
+];
+
+/// The content of the object that tests a bucket. A full bucket may still take an empty one.
+const PROBE: &[u8] = b"stentor check";
 
 /// Why a request failed after [`BUCKET_TIMEOUT`].
 const NO_RESPONSE: &str = "it does not respond";
@@ -91,15 +82,20 @@ impl S3Client {
         self.bucket.borrow_mut().key = key;
     }
 
-    /// Tries each kind of request that uploads need, with an empty object.
-    pub(super) async fn check(&self) -> Result<(), BucketError> {
+    /// Tries each kind of request that uploads need. Returns true if the bucket keeps versions of deleted objects.
+    pub(super) async fn check(&self) -> Result<bool, BucketError> {
         self.list("", None).await?;
         // It is among the files, because a key may have rights only there. No file has such a name.
         let object = format!("files/check-{}", unix_time().as_nanos());
-        self.create(&object).await?;
+        self.write(&object, PROBE).await?;
         let read = async { self.check_status(self.head(&object, &[]).await?).await };
         let read = read.await.map(drop);
-        read.and(self.remove(&object).await)
+        let is_kept = read.and(self.remove(&object).await)?;
+        if is_kept {
+            // The key needs no permission for this.
+            let _ = self.remove_versions_of(&object).await;
+        }
+        Ok(is_kept)
     }
 
     /// A page of the objects whose names begin with `prefix`.
@@ -108,11 +104,21 @@ impl S3Client {
         if let Some(next) = next {
             parameters.insert(0, ("continuation-token", next));
         }
-        let response = self.send(Method::GET, "", &parameters, &[]).await?;
+        self.read_list(&parameters, ObjectListPage::parse).await
+    }
+
+    /// Requests a list from the bucket.
+    pub(super) async fn read_list<T>(
+        &self,
+        parameters: &[(&str, &str)],
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<T, BucketError> {
+        let response = self.send(Method::GET, "", parameters, &[], b"").await?;
         let mut response = self.check_status(response).await?;
         let text = text(&mut response).await.map_err(|error| self.unavailable(error))?;
-        ObjectListPage::parse(&text)
-            .ok_or_else(|| self.rejected(response.status(), Some("the response is not a list of objects")))
+        let unexpected =
+            || S3Refusal::unexpected(response.status(), "the response is not the requested list");
+        parse(&text).ok_or_else(|| self.error(AttemptFailure::Refused(unexpected())))
     }
 
     /// Requests an object, with these headers.
@@ -121,7 +127,7 @@ impl S3Client {
         object: &str,
         headers: UnsignedHeaders<'_>,
     ) -> Result<S3Response, BucketError> {
-        self.send(Method::GET, object, &[], headers).await
+        self.send(Method::GET, object, &[], headers, b"").await
     }
 
     /// Requests the head of an object without its content, with these headers.
@@ -130,23 +136,43 @@ impl S3Client {
         object: &str,
         headers: UnsignedHeaders<'_>,
     ) -> Result<S3Response, BucketError> {
-        self.send(Method::HEAD, object, &[], headers).await
+        self.send(Method::HEAD, object, &[], headers, b"").await
     }
 
     /// Creates an empty object.
     pub(super) async fn create(&self, object: &str) -> Result<(), BucketError> {
-        // S3 demands the length of every body.
-        let response = self.send(Method::PUT, object, &[], &[("content-length", b"0")]).await?;
-        self.check_status(response).await.map(drop)
+        self.write(object, b"").await
     }
 
-    /// Removes an object. It need not exist.
-    pub(super) async fn remove(&self, object: &str) -> Result<(), BucketError> {
-        let response = self.send(Method::DELETE, object, &[], &[]).await?;
-        if response.status() == StatusCode::NOT_FOUND {
-            return Ok(());
+    async fn write(&self, object: &str, content: &'static [u8]) -> Result<(), BucketError> {
+        // S3 demands the length of every body.
+        let length = content.len().to_string();
+        let headers = [("content-length", length.as_bytes())];
+        self.check_status(self.send(Method::PUT, object, &[], &headers, content).await?).await.map(drop)
+    }
+
+    /// Removes an object. It need not exist. Returns true if the bucket keeps it as an old version.
+    pub(super) async fn remove(&self, object: &str) -> Result<bool, BucketError> {
+        let is_hidden = self.delete(object, &[]).await?;
+        let deletes_versions = self.bucket.borrow().deletes_versions;
+        if is_hidden && deletes_versions {
+            self.remove_versions_of(object).await?;
         }
-        self.check_status(response).await.map(drop)
+        Ok(is_hidden && !deletes_versions)
+    }
+
+    /// Sends a deletion. Returns true if it concerns a delete marker, which hides the versions of an object.
+    pub(super) async fn delete(
+        &self,
+        object: &str,
+        parameters: &[(&str, &str)],
+    ) -> Result<bool, BucketError> {
+        let response = self.send(Method::DELETE, object, parameters, &[], b"").await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Ok(false);
+        }
+        let response = self.check_status(response).await?;
+        Ok(response.headers().get("x-amz-delete-marker").is_some_and(|value| value == "true"))
     }
 
     /// Creates an object from a body of this size. The client may be slow, but the server may not.
@@ -157,16 +183,21 @@ impl S3Client {
         body: &mut UploadBody,
     ) -> Result<(), UploadError> {
         let mut body = ReplayableBody::new(body, &self.copied);
-        let mut attempt = self.put(object, bytes, &mut body).await?;
-        for pause in BUCKET_RETRY_DELAYS {
-            if !is_retryable(&attempt) || !body.rewind() {
-                break;
+        let mut pauses = BUCKET_RETRY_DELAYS.into_iter();
+        loop {
+            let failure = match self.put(object, bytes, &mut body).await? {
+                Ok(response) => return Ok(self.check_status(response).await.map(drop)?),
+                Err(failure) => failure,
+            };
+            // If the client has paused, the next attempt waits for it, and does not count.
+            let is_idle = matches!(&failure, AttemptFailure::Refused(refusal) if refusal.is_idle_timeout());
+            let has_resumed = is_idle && body.read_ahead().await?;
+            let pause = if has_resumed { Some(Duration::ZERO) } else { pauses.next() };
+            match pause {
+                Some(pause) if failure.is_retryable() && body.rewind() => sleep(pause).await,
+                _ => return Err(self.error(failure).into()),
             }
-            sleep(pause).await;
-            attempt = self.put(object, bytes, &mut body).await?;
         }
-        self.check_status(self.attempt_result(attempt)?).await?;
-        Ok(())
     }
 
     /// Sends a body once.
@@ -175,7 +206,7 @@ impl S3Client {
         object: &str,
         bytes: u64,
         body: &mut ReplayableBody<'_>,
-    ) -> Result<S3AttemptResult, UploadError> {
+    ) -> Result<Result<S3Response, AttemptFailure>, UploadError> {
         let (chunks, receiver) = mpsc::channel(1);
         let request = self.request(&Method::PUT, object, &[], &[], true)?.map(|()| receiver);
         let response = pin!(self.client.send_streaming(request, bytes));
@@ -192,7 +223,7 @@ impl S3Client {
         if let Some(Ok(response)) = &mut attempt {
             response.extensions_mut().insert(chunks.clone());
         }
-        Ok(attempt)
+        Ok(evaluate(attempt).await)
     }
 
     /// Feeds the body into the request. Returns early if the request has ended.
@@ -212,21 +243,22 @@ impl S3Client {
         Ok(())
     }
 
-    /// Sends a request without a body, and waits for the head of its response.
+    /// Sends a request, and waits for the head of its response.
     async fn send(
         &self,
         method: Method,
         object: &str,
         parameters: &[(&str, &str)],
         headers: UnsignedHeaders<'_>,
+        body: &'static [u8],
     ) -> Result<S3Response, BucketError> {
         let mut pauses = BUCKET_RETRY_DELAYS.into_iter();
         loop {
-            let request = self.request(&method, object, parameters, headers, false)?.map(|()| Bytes::new());
-            let attempt = timeout(BUCKET_TIMEOUT, self.client.send(request)).await.ok();
-            match pauses.next() {
-                Some(pause) if is_retryable(&attempt) => sleep(pause).await,
-                _ => return self.attempt_result(attempt),
+            let request = self.request(&method, object, parameters, headers, !body.is_empty())?;
+            let response = self.client.send(request.map(|()| Bytes::from_static(body)));
+            match (evaluate(timeout(BUCKET_TIMEOUT, response).await.ok()).await, pauses.next()) {
+                (Err(failure), Some(pause)) if failure.is_retryable() => sleep(pause).await,
+                (result, _) => return result.map_err(|failure| self.error(failure)),
             }
         }
     }
@@ -249,58 +281,40 @@ impl S3Client {
         request.body(()).map_err(|error| self.unavailable(error))
     }
 
-    fn attempt_result(&self, attempt: S3AttemptResult) -> Result<S3Response, BucketError> {
-        attempt.ok_or_else(|| self.unavailable(NO_RESPONSE))?.map_err(|error| self.unavailable(error))
-    }
-
     /// Returns the response if the request was carried out, and otherwise the error.
-    pub(super) async fn check_status(&self, mut response: S3Response) -> Result<S3Response, BucketError> {
-        let status = response.status();
-        if status.is_success() {
+    pub(super) async fn check_status(&self, response: S3Response) -> Result<S3Response, BucketError> {
+        if response.status().is_success() {
             return Ok(response);
         }
-        if let Some(error) = self.wrong_region(&response) {
-            return Err(error);
-        }
-        let code = text(&mut response).await.ok().and_then(|text| error_code(&text));
-        Err(self.rejected(status, code.as_deref()))
+        Err(self.error(AttemptFailure::Refused(refusal(response).await)))
     }
 
-    /// The error for a refusal that names a region other than the configured one. Amazon responds with 301 at the wrong
-    /// endpoint, and with 400 to a signature for the wrong region.
-    fn wrong_region(&self, response: &S3Response) -> Option<BucketError> {
-        let bucket = self.bucket.borrow();
-        let region = response.headers().get("x-amz-bucket-region")?.to_str().ok()?;
-        let is_other = region != bucket.region && response.status() == StatusCode::BAD_REQUEST;
-        (is_other || response.status().is_redirection())
-            .then(|| BucketError::WrongRegion { bucket: bucket.name.clone(), region: region.to_owned() })
+    fn error(&self, failure: AttemptFailure) -> BucketError {
+        match failure {
+            AttemptFailure::Refused(refusal) => refusal.into_error(&self.bucket.borrow()),
+            AttemptFailure::Connection(error) => self.unavailable(error),
+            AttemptFailure::NoResponse => self.unavailable(NO_RESPONSE),
+        }
     }
 
     fn unavailable(&self, why: impl ToString) -> BucketError {
         BucketError::Unavailable { endpoint: self.bucket.borrow().endpoint.clone(), why: why.to_string() }
     }
-
-    fn rejected(&self, status: StatusCode, code: Option<&str>) -> BucketError {
-        let why = code.map_or_else(|| status.to_string(), |code| format!("{status}, {code}"));
-        if is_temporary(status) {
-            return self.unavailable(why);
-        }
-        let S3Bucket { endpoint, name, .. } = &*self.bucket.borrow();
-        BucketError::Rejected { endpoint: endpoint.clone(), bucket: name.clone(), why }
-    }
 }
 
-/// True if the same request may succeed in a moment.
-fn is_temporary(status: StatusCode) -> bool {
-    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+/// Decides whether an attempt has failed. It is `None` if there was no response in time.
+async fn evaluate(attempt: Option<Result<S3Response, HttpCallError>>) -> Result<S3Response, AttemptFailure> {
+    let response = attempt.ok_or(AttemptFailure::NoResponse)?.map_err(AttemptFailure::Connection)?;
+    if response.status().is_success() || OBJECT_STATUSES.contains(&response.status()) {
+        return Ok(response);
+    }
+    Err(AttemptFailure::Refused(refusal(response).await))
 }
 
-fn is_retryable(attempt: &S3AttemptResult) -> bool {
-    match attempt {
-        Some(Ok(response)) => is_temporary(response.status()),
-        Some(Err(_)) => true,
-        None => false,
-    }
+async fn refusal(mut response: S3Response) -> S3Refusal {
+    let body = text(&mut response).await.unwrap_or_default();
+    let region = response.headers().get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
+    S3Refusal::parse(response.status(), region, &body)
 }
 
 /// The body of a response. It fails if the server sends nothing for some time.

@@ -17,6 +17,8 @@ use crate::LocalFuture;
 pub struct UploadSettings {
     /// Where the files are kept.
     pub location: UploadLocation,
+    /// With a bucket: the folder that had the files before. It need not exist. Only an erasure uses it.
+    pub former_folder: Option<PathBuf>,
     /// The key that signs upload slots.
     pub key: UploadSigningKey,
     /// The limits for the accounts of each domain.
@@ -105,10 +107,11 @@ impl UploadLocation {
 }
 
 /// Lists the bucket, and writes, reads and deletes an object in it. Blocks the thread until the check has finished.
+/// Returns true if the bucket keeps deleted objects as old versions.
 ///
 /// # Errors
 /// The server refused, or did not respond in time.
-pub fn check_bucket(bucket: S3Bucket) -> Result<(), BucketError> {
+pub fn check_bucket(bucket: S3Bucket) -> Result<bool, BucketError> {
     System::new().block_on(async { S3Client::new(bucket).check().await })
 }
 

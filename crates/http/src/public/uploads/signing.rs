@@ -1,6 +1,5 @@
 //! Requests to an S3 server, signed with AWS Signature Version 4 (Amazon S3 API Reference, "Signature Calculations for
-//! the Authorization Header: Transferring Payload in a Single Chunk"), and its responses. The bucket's name is in the
-//! path, which all S3 servers understand.
+//! the Authorization Header: Transferring Payload in a Single Chunk"), and the lists in its responses.
 
 use std::fmt;
 use std::time::Duration;
@@ -27,6 +26,10 @@ pub struct S3Bucket {
     pub region: String,
     /// The key that may read and write the bucket.
     pub key: S3AccessKey,
+    /// True if the bucket's name precedes the server's host name. Otherwise it begins the path.
+    pub is_virtual_host: bool,
+    /// True if each deletion also deletes the object's old versions.
+    pub deletes_versions: bool,
 }
 
 /// An access key.
@@ -66,21 +69,24 @@ impl S3Bucket {
         has_body: bool,
         now: Duration,
     ) -> SignedRequest {
-        let path = format!("/{}/{object}", self.name);
+        let (scheme, server) = self.endpoint.split_once("://").unwrap_or(("https", &self.endpoint));
+        let (host, path) = match self.is_virtual_host {
+            true => (format!("{}.{server}", self.name), format!("/{object}")),
+            false => (server.to_owned(), format!("/{}/{object}", self.name)),
+        };
         let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", percent_encode(value)));
         let query = parameters.collect::<Vec<_>>().join("&");
-        let host = self.endpoint.split_once("://").map_or(&*self.endpoint, |(_, host)| host);
         let body = if has_body { UNSIGNED.to_owned() } else { HEXLOWER.encode(&Sha256::digest(b"")) };
         let time = time(now);
         let mut headers = vec![
-            ("host", host.to_owned()),
+            ("host", host.clone()),
             ("x-amz-content-sha256", body.clone()),
             ("x-amz-date", time.clone()),
         ];
         headers.extend(self.key.token.as_ref().map(|token| ("x-amz-security-token", token.to_string())));
         headers.push(("authorization", self.authorization(&[method, &path, &query], &headers, &body, &time)));
         let separator = if query.is_empty() { "" } else { "?" };
-        SignedRequest { url: format!("{}{path}{separator}{query}", self.endpoint), headers }
+        SignedRequest { url: format!("{scheme}://{host}{path}{separator}{query}"), headers }
     }
 
     /// The header `Authorization` of a request with this method, path and query. `headers` are sorted by name.
@@ -134,15 +140,6 @@ impl ObjectListPage {
     }
 }
 
-/// The error code in the response to a refused request, such as `NoSuchBucket`.
-pub(super) fn error_code(response: &str) -> Option<String> {
-    let document = Document::parse(response).ok()?;
-    let code = document.descendants().find(|element| element.tag_name().name() == "Code")?.text()?;
-    let is_word =
-        !code.is_empty() && code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    is_word.then(|| code.to_owned())
-}
-
 /// A time as in `20130524T000000Z`.
 fn time(now: Duration) -> String {
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
@@ -156,10 +153,10 @@ fn sign(key: &[u8], text: &str) -> Zeroizing<Vec<u8>> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn bucket() -> S3Bucket {
+    pub(in crate::public) fn bucket() -> S3Bucket {
         let key = S3AccessKey {
             id: "AKIAIOSFODNN7EXAMPLE".to_owned(),
             secret: Zeroizing::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".to_owned()),
@@ -170,6 +167,8 @@ mod tests {
             name: "files".to_owned(),
             region: "us-east-1".to_owned(),
             key,
+            is_virtual_host: false,
+            deletes_versions: false,
         }
     }
 
@@ -198,6 +197,10 @@ mod tests {
         let signed = bucket().sign("PUT", "a/b", &[], true, Duration::ZERO);
         assert_eq!(signed.url, "https://s3.example.org:3900/files/a/b");
         assert_eq!(signed.headers[1].1, UNSIGNED);
+        let signed =
+            S3Bucket { is_virtual_host: true, ..bucket() }.sign("GET", "a/b", &[], false, Duration::ZERO);
+        assert_eq!(signed.url, "https://files.s3.example.org:3900/a/b");
+        assert_eq!(signed.headers[0].1, "files.s3.example.org:3900");
         assert!(!format!("{:?}", bucket()).contains("wJalr"), "the secret is not shown");
     }
 
@@ -221,9 +224,5 @@ mod tests {
         assert_eq!(ObjectListPage::parse("<ListBucketResult/>"), Some(ObjectListPage::default()));
         assert_eq!(ObjectListPage::parse("<html/>"), None);
         assert_eq!(ObjectListPage::parse(list), None, "it broke off");
-        let error = "<Error><Code>NoSuchBucket</Code><Message>no</Message></Error>";
-        assert_eq!(error_code(error).as_deref(), Some("NoSuchBucket"));
-        assert_eq!(error_code("<Error><Code>a\nb</Code></Error>"), None);
-        assert_eq!(error_code("Bad Gateway"), None);
     }
 }

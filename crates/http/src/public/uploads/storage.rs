@@ -20,7 +20,7 @@ pub(super) type StorageFuture<'a, T> = LocalBoxFuture<'a, Result<T, UploadError>
 /// A stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadedFile {
-    /// The bare address of its owner.
+    /// The bare address of its owner. It is empty for a file that was copied into the storage by hand.
     pub account: String,
     /// The part of its link that identifies it.
     pub name: String,
@@ -38,8 +38,8 @@ pub(super) trait UploadStorage {
     /// Responds to a request for a file, or for a range of it.
     fn serve<'a>(&'a self, name: &'a str, request: &'a HttpRequest) -> StorageFuture<'a, HttpResponse>;
 
-    /// When the file with this name was stored, since 1970. `None` if it does not exist.
-    fn upload_time<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<Duration>>;
+    /// The size and the time of the file with this name, without an account. `None` if it does not exist.
+    fn describe<'a>(&'a self, name: &'a str) -> StorageFuture<'a, Option<UploadedFile>>;
 
     /// Reads a chunk of a file from `offset`, for an export. It is empty past the end of the file.
     fn read<'a>(&'a self, name: &'a str, offset: u64) -> StorageFuture<'a, Vec<u8>>;
@@ -50,8 +50,18 @@ pub(super) trait UploadStorage {
     /// The files of all accounts, in batches. The files of one account are consecutive.
     fn all_files(&self) -> LocalBoxStream<'_, Result<Vec<UploadedFile>, UploadError>>;
 
-    /// Removes a file. It need not exist.
-    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, ()>;
+    /// Removes a file. It need not exist. Returns true if the storage keeps it as an old version.
+    fn remove<'a>(&'a self, file: &'a UploadedFile) -> StorageFuture<'a, bool>;
+
+    /// Deletes the old versions of an account's files and notes, and of the `unowned` files. Returns the refusal if
+    /// there are versions, and they cannot be deleted.
+    fn erase_versions<'a>(
+        &'a self,
+        _account: &'a str,
+        _unowned: &'a [UploadedFile],
+    ) -> StorageFuture<'a, Option<BucketError>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Removes what names an account that has no files any more, apart from notes.
     fn remove_owner<'a>(&'a self, _account: &'a str) -> StorageFuture<'a, ()> {

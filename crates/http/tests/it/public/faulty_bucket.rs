@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use actix_web::rt::System;
 use stentor_http::{
     AccessKeyReader, BucketError, S3AccessKey, S3Bucket, UploadLocation, UploadSettings, check_bucket,
 };
@@ -16,7 +17,8 @@ use super::uploads::{HOUR, on, slot, wait_for, with};
 #[derive(Default)]
 struct FakeBucketState {
     objects: BTreeMap<String, Vec<u8>>,
-    /// Injected responses, each used once: the prefix of the request, and the status with further headers.
+    /// Injected responses, each used once: the prefix of the request, and the status with further headers. An error
+    /// code may follow after `|`.
     faults: Vec<(String, &'static str)>,
     /// The head of the last request.
     head: String,
@@ -35,6 +37,8 @@ impl FaultyBucket {
             name: "b".to_owned(),
             region: "us-east-1".to_owned(),
             key: S3AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
+            is_virtual_host: false,
+            deletes_versions: false,
         };
         let state = Arc::<Mutex<FakeBucketState>>::default();
         let shared = Arc::clone(&state);
@@ -74,7 +78,11 @@ fn respond(mut socket: &TcpStream, state: &Mutex<FakeBucketState>) {
     state.head.clone_from(&head);
     let fault = state.faults.iter().position(|(request, _)| head.starts_with(request));
     let (status, body) = match (fault, method) {
-        (Some(fault), _) => (state.faults.remove(fault).1, Vec::new()),
+        (Some(fault), _) => {
+            let fault = state.faults.remove(fault).1;
+            let (status, code) = fault.split_once('|').unwrap_or((fault, ""));
+            (status, format!("<Error><Code>{code}</Code></Error>").into_bytes())
+        }
         (None, "GET") if path.contains("list-type") => {
             let keys: String = state.objects.keys().map(|key| format!("<Key>{key}</Key>")).collect();
             ("200 OK", format!("<ListBucketResult>{keys}</ListBucketResult>").into_bytes())
@@ -103,6 +111,34 @@ fn transient_faults_do_not_reach_the_user() {
     assert_eq!(web.put(&path, &body), "http/1.1 201 created");
     assert!(web.get(&name).1 == body);
     assert!(server.state().faults.is_empty());
+}
+
+#[test]
+fn refused_upload_is_counted_and_reported_until_one_succeeds() {
+    let server = FaultyBucket::start();
+    let settings = settings(server.location(), HOUR);
+    let space = Arc::clone(&settings.space);
+    let web = with(settings);
+    let failure = || System::new().block_on(web.server.files().recent_failure()).unwrap();
+    server.fail("PUT /b/files", "400 Bad Request|XMinioAdminBucketQuotaExceeded");
+    assert_eq!(web.put(&slot(1, 5).1, b"hello"), "http/1.1 502 bad gateway");
+    assert!(failure().unwrap().contains("raise the bucket's quota"));
+    server.fail("PUT /b/files", "400 Bad Request|RequestTimeout");
+    assert_eq!(web.put(&slot(2, 5).1, b"hello"), "http/1.1 201 created");
+    assert_eq!((failure(), space.failed()), (None, 1));
+}
+
+#[test]
+fn erasure_reports_versions_only_if_the_bucket_keeps_them() {
+    let server = FaultyBucket::start();
+    let web = on(&server.location(), HOUR);
+    let erase =
+        || System::new().block_on(web.server.files().erase_account("a@example.org".to_owned())).unwrap();
+    server.fail("GET /b/?prefix=owners", "501 Not Implemented");
+    assert!(erase().is_none());
+    server.fail("GET /b/?prefix=owners", "403 Forbidden|AccessDenied");
+    server.fail("DELETE /b/files/check", "200 OK\r\nx-amz-delete-marker: true");
+    assert!(erase().unwrap().to_string().contains("AccessDenied"));
 }
 
 #[test]

@@ -9,11 +9,11 @@ use stentor_upload::UploadSlot;
 use super::uploads::{HOUR, on, test_each_place};
 use super::{TestWebServer, key};
 
-const ROMEO: &str = "romeo@example.org";
-const JULIET: &str = "juliet@example.org";
+pub(super) const ROMEO: &str = "romeo@example.org";
+pub(super) const JULIET: &str = "juliet@example.org";
 
 /// Uploads a file of this size, and returns its name.
-fn upload(web: &TestWebServer, account: &str, bytes: u64) -> String {
+pub(super) fn upload(web: &TestWebServer, account: &str, bytes: u64) -> String {
     let issued_at =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970").as_millis() as u64;
     let slot = UploadSlot { account: account.to_owned(), bytes, issued_at, number: bytes };
@@ -46,17 +46,19 @@ fn files_are_ranked_and_deleted(location: &UploadLocation) {
             (&names[3], Some(JULIET), Some("example.org"), Some(JULIET)),
         ];
         for (name, account, domain, owner) in cases {
-            let deleted =
+            let mut deleted =
                 files.delete(name.to_owned(), text(account), text(domain)).await.expect("an answer");
-            assert_eq!(deleted.map(|file| file.account), text(owner), "{account:?} {domain:?}");
+            assert_eq!(deleted.files.pop().map(|file| file.account), text(owner), "{account:?} {domain:?}");
         }
         assert_eq!(names.each_ref().map(|name| web.has(name)), [false, true, true, false, true]);
         assert_eq!(files.list(ROMEO.to_owned()).await.expect("a list").len(), 1);
 
         if let UploadLocation::Folder(folder) = location {
             std::fs::rename(folder.join("notes/hours"), folder.join("lost")).expect("moved");
-            assert!(
-                files.delete(names[4].clone(), None, None).await.expect("an answer").is_some(),
+            let mut deleted = files.delete(names[4].clone(), None, None).await.expect("an answer");
+            assert_eq!(
+                deleted.files.pop().map(|file| file.account),
+                text(Some(uploads[4].0)),
                 "without notes"
             );
         }

@@ -1,5 +1,6 @@
 //! The public HTTP port, as browsers use it.
 
+mod bucket_deletion;
 mod cleanup;
 mod connections;
 mod faulty_bucket;
@@ -35,6 +36,7 @@ fn key() -> UploadSigningKey {
 fn settings(location: UploadLocation, retention: Duration) -> UploadSettings {
     UploadSettings {
         location,
+        former_folder: None,
         key: key(),
         domains: Arc::new(SingleQuota(Some(UploadQuota {
             bytes_max: 1_000,

@@ -16,8 +16,13 @@ pub(crate) struct TestS3Server {
 impl TestS3Server {
     /// Starts Garage with an empty bucket. Panics if Garage is missing.
     pub(crate) fn start() -> Self {
+        Self::start_script(SCRIPT)
+    }
+
+    /// Starts the server of a script like [`SCRIPT`].
+    pub(crate) fn start_script(script: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder").keep();
-        let mut command = Command::new(SCRIPT);
+        let mut command = Command::new(script);
         command.env("STENTOR_NO_INSTALL", "1");
         command.arg("start").arg(&folder).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().expect("it runs");
@@ -27,14 +32,24 @@ impl TestS3Server {
         if url.is_empty() {
             process.wait().expect("it ends");
             let _ = std::fs::remove_dir_all(&folder);
-            panic!("Garage does not start; if it is missing, run ./scripts/install-test-tools");
+            panic!("{script} starts no server; if that is missing, run ./scripts/install-test-tools");
         }
         let mut parts =
             url.trim_end().trim_start_matches("http://").split([':', '@', '/']).map(str::to_owned);
         let mut part = || parts.next().expect("http://ID:SECRET@HOST:PORT/BUCKET");
         let key = S3AccessKey { id: part(), secret: part().into(), token: None };
         let endpoint = format!("http://{}:{}", part(), part());
-        Self { process, bucket: S3Bucket { endpoint, name: part(), region: "us-east-1".to_owned(), key } }
+        Self {
+            process,
+            bucket: S3Bucket {
+                endpoint,
+                name: part(),
+                region: "us-east-1".to_owned(),
+                key,
+                is_virtual_host: false,
+                deletes_versions: false,
+            },
+        }
     }
 }
 

@@ -265,6 +265,8 @@ fn client_gets_an_error_if_the_store_hangs() {
         name: "files".to_owned(),
         region: "us-east-1".to_owned(),
         key: S3AccessKey { id: "id".to_owned(), secret: "secret".to_owned().into(), token: None },
+        is_virtual_host: false,
+        deletes_versions: false,
     };
     let web = on(&UploadLocation::Bucket(bucket), HOUR);
     assert!(web.get(&"a".repeat(32)).0.starts_with("http/1.1 503 "));
