@@ -39,8 +39,7 @@ pub(crate) trait Job {
 
     /// The alert for a failed round of the job with this name. `None` if its part reports that in another way.
     fn alert(name: &str, error: &ControlError) -> Option<HealthAlert> {
-        let text = format!("The job \"{name}\" has failed: {error}. {}", JobStatus::ADVICE);
-        Some(AlertSubject::Job.warning(text))
+        Some(JobStatus::failure_alert(name, &error.to_string()))
     }
 
     /// Resolves if the pause has to end early.
@@ -64,6 +63,11 @@ pub struct JobStatus {
 }
 
 impl JobStatus {
+    /// The usual alert for a job that has failed.
+    pub fn failure_alert(name: &str, error: &str) -> HealthAlert {
+        AlertSubject::Job.warning(format!("The job \"{name}\" has failed: {error}. {}", Self::ADVICE))
+    }
+
     /// The next step after a failed round. It holds for every job, because the loop of a job never gives up.
     pub const ADVICE: &str = "The server retries automatically; if the job keeps failing, check the \
         server's log and fix the cause";

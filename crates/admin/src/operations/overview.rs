@@ -16,8 +16,8 @@ use crate::backups::BackupStatus;
 use crate::cli::table;
 use crate::limits::{MEMBER_REPORT_TIMEOUT, SAMPLE_INTERVAL};
 use crate::monitor::{
-    AlertSubject, HealthAlert, MemberRecord, MemberReport, MetricsSample, RecordedState, UnreachableServer,
-    percentile, slots_by_name,
+    HealthAlert, MemberRecord, MemberReport, MetricsSample, RecordedState, UnreachableServer, percentile,
+    slots_by_name,
 };
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -226,9 +226,11 @@ impl Operation for Show {
             overview.backups.as_ref().map(|backups| format!("last good backup: {}", backup_age(backups))),
         );
         for member in &overview.members {
-            let concerns = member.concerns.iter().filter(|concern| concern.subject != AlertSubject::Job);
-            lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
             let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
+            let listed_below: Vec<_> =
+                failed.clone().map(|(job, error)| JobStatus::failure_alert(job, error)).collect();
+            let concerns = member.concerns.iter().filter(|concern| !listed_below.contains(concern));
+            lines.extend(concerns.map(|concern| format!("{}: {}", member.name, concern.text)));
             lines.extend(failed.map(|(job, error)| {
                 format!("{}: the job \"{job}\" has failed: {error}. {}", member.name, JobStatus::ADVICE)
             }));

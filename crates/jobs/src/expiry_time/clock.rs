@@ -20,13 +20,23 @@ pub(super) struct ExpiryTimeRecord {
     time: u64,
     /// The wall clock of the member that wrote the record, if it was plausible.
     wall: Option<u64>,
+    /// The wall clock of a member at which it has leapt, as long as nobody has confirmed that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    leapt_to: Option<u64>,
 }
 
 impl ExpiryTimeRecord {
     /// The record for a time that an operator has confirmed.
     pub(super) fn confirmed(wall: u64) -> Self {
-        Self { v: VERSION, time: wall, wall: Some(wall) }
+        Self { v: VERSION, time: wall, wall: Some(wall), leapt_to: None }
     }
+}
+
+/// The latest wall clock that downtime since `last_seen` explains. It does not explain a leap from before the stop.
+fn after_downtime(last_seen: u64, stored: Option<ExpiryTimeRecord>) -> u64 {
+    let before_leap =
+        stored.and_then(|record| record.leapt_to).map_or(u64::MAX, |to| to.saturating_sub(LEAP));
+    before_leap.clamp(last_seen.saturating_add(LEAP), last_seen.saturating_add(DOWNTIME))
 }
 
 /// How the wall clock compares with the time for expiry.
@@ -59,7 +69,7 @@ impl ExpiryClock {
         let time = stored.map(|record| record.time).or(wall)?;
         // Members that run may still be catching up.
         let last_seen = stored.and_then(|record| record.wall).unwrap_or(time);
-        Some(Self { time, plausible_until: last_seen.saturating_add(DOWNTIME), wall: Some(time), stored })
+        Some(Self { time, plausible_until: after_downtime(last_seen, stored), wall: Some(time), stored })
     }
 
     pub(super) fn time(&self) -> u64 {
@@ -88,7 +98,7 @@ impl ExpiryClock {
             }
             _ => {
                 // A machine without a hardware clock learns only later for how long it was off.
-                self.plausible_until = self.plausible_until.max(self.time.saturating_add(DOWNTIME));
+                self.plausible_until = self.plausible_until.max(after_downtime(self.time, self.stored));
                 // The clock may be right now, and have been wrong when it was trusted.
                 if let Some(wall) = wall {
                     self.time = wall.max(self.time.saturating_sub(step));
@@ -117,12 +127,18 @@ impl ExpiryClock {
 
     /// The record to write, if the stored one is outdated or comes from a clock that disagrees.
     pub(super) fn record_to_store(&self) -> Option<ExpiryTimeRecord> {
-        let wall = if self.verdict() == ClockVerdict::Plausible { self.wall } else { None };
+        let (wall, leapt_to) = match self.verdict() {
+            ClockVerdict::Plausible => (self.wall, None),
+            ClockVerdict::Leapt => (None, self.wall),
+            ClockVerdict::Behind => (None, self.stored.and_then(|stored| stored.leapt_to)),
+        };
         let is_current = self.stored.is_some_and(|stored| {
             let agrees = stored.wall.zip(wall).is_none_or(|(other, own)| other.abs_diff(own) <= LEAP);
-            agrees && stored.time.abs_diff(self.time) <= PRECISION
+            // A smaller leap also holds back the larger ones.
+            let has_leap = leapt_to.is_none_or(|own| stored.leapt_to.is_some_and(|other| other < own + LEAP));
+            agrees && has_leap && stored.time.abs_diff(self.time) <= PRECISION
         });
-        (!is_current).then_some(ExpiryTimeRecord { v: VERSION, time: self.time, wall })
+        (!is_current).then_some(ExpiryTimeRecord { v: VERSION, time: self.time, wall, leapt_to })
     }
 }
 
@@ -217,6 +233,35 @@ mod tests {
             site.check(0, verdict, tolerance);
             site.set_clock(0, Some(0));
             site.run(HOUR);
+            site.check(0, Plausible, 0);
+        }
+    }
+
+    #[test]
+    fn restart_confirms_no_leap() {
+        for is_rolling in [false, true] {
+            let mut site = Site::running();
+            site.start(Some(0));
+            for member in 0..2 {
+                site.set_clock(member, ahead(40 * DAY));
+            }
+            site.run(ROUND);
+            if !is_rolling {
+                site.stay_off(0);
+            }
+            for _ in 0..2 {
+                if is_rolling {
+                    site.members.remove(0);
+                }
+                site.start(ahead(40 * DAY));
+                site.run(HOUR);
+            }
+            site.check(0, Leapt, HOUR);
+            site.check(1, Leapt, HOUR);
+            // With the right clock, downtime is still downtime.
+            site.stay_off(3 * DAY);
+            site.start(Some(0));
+            site.run(4 * HOUR);
             site.check(0, Plausible, 0);
         }
     }

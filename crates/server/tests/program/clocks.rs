@@ -97,6 +97,9 @@ fn expiry_waits_after_a_leap_until_the_time_is_confirmed() {
 
     let server = clock.restart(server, 5 * YEAR);
     assert!(asks_for_confirmation(&server));
+    assert!(
+        String::from_utf8(server.command(&["overview"]).stdout).unwrap().contains("stentor clock confirm")
+    );
     assert_eq!(remaining(&server, &file), [true; 3]);
 
     // A month of downtime, after which expiry catches up gradually.
