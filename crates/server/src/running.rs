@@ -208,7 +208,7 @@ impl RunningServer {
 
     /// Loads renewed certificates, and warns of those that expire.
     pub(crate) fn check_certificates(&self) {
-        wiring::check_certificates(&self.config(), &self.connections);
+        wiring::check_certificates(&self.config(), &self.connections, self.cluster.as_ref());
     }
 
     /// Logs a reload even if nothing has changed. Somebody who has renewed a certificate and sent a signal gets no

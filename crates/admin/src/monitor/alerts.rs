@@ -1,8 +1,6 @@
 //! The health checks of the parts that only this crate sees: certificate files, the disk, the store's files, the
 //! settings and the load.
 
-use std::time::SystemTime;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_jobs::certificates::self_signed_alert;
@@ -46,18 +44,15 @@ async fn certificate_files(context: &AdminContext) -> OperationResult<Vec<Health
     let config = context.config();
     let mut alerts = Vec::new();
     let mut self_signed = Vec::new();
-    for (domain, leaf) in context.services.certificates.configured() {
-        if context.keystore.has_certificate(&domain) {
-            continue;
-        }
-        if stentor_config::is_expiring(&leaf, SystemTime::now()) {
-            let left = stentor_config::expiry("".as_ref(), &leaf, SystemTime::now());
-            alerts.extend(left.map(|(seconds, _)| certificate(&domain, seconds)));
+    for file in context.certificate_files() {
+        if file.is_expiring() {
+            alerts.extend(file.seconds_left().map(|seconds| certificate(&file.holder, seconds)));
         }
         // A host without files shows a self-signed one too, and is reported as having none.
-        let has_files = config.hosts.iter().any(|host| host.domain == domain && config.tls.reads_files(host));
-        if has_files && stentor_config::is_self_signed(&leaf) {
-            self_signed.push(domain);
+        let has_files =
+            config.hosts.iter().any(|host| host.domain == file.holder && config.tls.reads_files(host));
+        if has_files && file.is_self_signed() {
+            self_signed.push(file.holder);
         }
     }
     self_signed.sort();
@@ -119,14 +114,14 @@ pub(super) fn unreachable(context: &AdminContext) -> Vec<UnreachableServer> {
     unreachable.map(|(domain, reason)| UnreachableServer { domain, reason }).collect()
 }
 
-fn certificate(domain: &str, seconds: i64) -> HealthAlert {
+fn certificate(holder: &str, seconds: i64) -> HealthAlert {
     let days = seconds.div_euclid(86_400);
     let state = match days {
         2.. => format!("expires in {days} days"),
         0.. => "expires within two days".to_owned(),
         _ => "has expired".to_owned(),
     };
-    let text = format!("The certificate of {domain} {state}. Renew it.");
+    let text = format!("The certificate of {holder} {state}. Renew it, and reload the server.");
     HealthAlert { subject: AlertSubject::Certificate, is_urgent: days < 2, text }
 }
 

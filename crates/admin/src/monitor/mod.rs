@@ -4,6 +4,7 @@
 //! all members.
 
 mod alerts;
+mod certificate_files;
 mod crashes;
 mod full_queues;
 mod sampler;
@@ -23,6 +24,7 @@ use tokio::sync::Notify;
 
 pub use alerts::UnreachableServer;
 pub(crate) use alerts::is_restart_alert;
+pub use certificate_files::CertificateFile;
 pub use crashes::is_crash_alert;
 pub(crate) use crashes::{MemberRecord, RecordedState};
 pub(crate) use sampler::{MetricsSample, percentile, slots_by_name};

@@ -4,6 +4,8 @@ use super::links::{ClusterCertificates, ClusterTls, ClusterTlsError, LinkEvents}
 use super::status::ClusterStatus;
 use crate::members::MemberTransport;
 use crate::start::{ClusterMembership, RuntimeShared};
+use parking_lot::Mutex;
+use rustls::pki_types::CertificateDer;
 use std::io;
 use std::sync::Arc;
 use stentor_cluster::arbiter::ArbiterReport;
@@ -82,6 +84,22 @@ pub struct ClusterHandle {
     pub(super) name: Box<str>,
     pub(super) inputs: UnboundedSender<ClusterInput>,
     pub(super) published: Arc<ClusterWatches>,
+    pub(super) certificates: Arc<Mutex<MemberCertificates>>,
+}
+
+/// The certificates that a member uses for its links.
+#[derive(Clone, Debug)]
+pub struct MemberCertificates {
+    /// Its own, and the intermediates.
+    pub chain: Vec<CertificateDer<'static>>,
+    /// Those that it trusts.
+    pub ca: Vec<CertificateDer<'static>>,
+}
+
+impl From<&ClusterCertificates> for MemberCertificates {
+    fn from(material: &ClusterCertificates) -> Self {
+        Self { chain: material.chain.clone(), ca: material.ca.clone() }
+    }
 }
 
 impl ClusterHandle {
@@ -180,9 +198,16 @@ impl ClusterHandle {
     /// # Errors
     /// See [`ClusterTlsError`]. The old certificates stay in use.
     pub fn set_tls(&self, material: ClusterCertificates) -> Result<(), ClusterTlsError> {
+        let certificates = MemberCertificates::from(&material);
         let tls = ClusterTls::new(&self.name, material)?;
         let _ = self.inputs.send(ClusterInput::Tls(Box::new(tls)));
+        *self.certificates.lock() = certificates;
         Ok(())
+    }
+
+    /// The certificates in use.
+    pub fn certificates(&self) -> MemberCertificates {
+        self.certificates.lock().clone()
     }
 }
 

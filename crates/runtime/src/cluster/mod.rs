@@ -26,7 +26,7 @@ mod status;
 mod versions;
 
 pub use config::{ClusterConfig, ClusterEndpoint};
-pub use handle::{ClusterHandle, JoinedMember};
+pub use handle::{ClusterHandle, JoinedMember, MemberCertificates};
 pub use links::{ClusterCertificates, ClusterTlsError};
 pub use status::{ClusterStatus, MemberLiveness, MemberStatus};
 
@@ -88,6 +88,7 @@ impl ClusterJoiner {
         config: ClusterConfig,
         register: Box<dyn ClusterRegister>,
     ) -> Result<JoinedMember, ClusterJoinError> {
+        let certificates = Arc::new(parking_lot::Mutex::new(MemberCertificates::from(&config.tls)));
         let tls = ClusterTls::new(&config.name, config.tls)?;
         let (listener, link) = listener(config.link)?;
         let (socket, gossip) = socket(config.gossip)?;
@@ -121,7 +122,7 @@ impl ClusterJoiner {
         };
         let builder = Builder::new().name("stentor-cluster".to_owned());
         builder.spawn(move || thread.run()).map_err(ClusterJoinError::Thread)?;
-        let handle = ClusterHandle { name: config.name, inputs, published: watches };
+        let handle = ClusterHandle { name: config.name, inputs, published: watches, certificates };
         tokio::select! {
             biased;
             Ok((member, table)) = joined => Ok(JoinedMember { member, table, peers: links_state, handle }),

@@ -1,19 +1,24 @@
 //! Certificates that expire while the server runs. Once a day, the server loads those that were renewed without a reload,
 //! and warns of those that were not renewed.
 
-use std::time::SystemTime;
-
-use stentor_config::{Config, expiry};
+use stentor_admin::AdminContext;
+use stentor_admin::monitor::CertificateFile;
+use stentor_config::Config;
 use stentor_http::Metric;
 use stentor_jobs::certificates::Keystore;
 use stentor_net::TlsCertificates;
+use stentor_runtime::cluster::ClusterHandle;
 
 use super::error::ServeError;
 use super::{LiveDomainTable, federation, load_certificates, settings};
 use crate::running::ConnectionServices;
 
 /// Loads renewed certificates, and warns of others.
-pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServices) {
+pub(crate) fn check_certificates(
+    config: &Config,
+    connections: &ConnectionServices,
+    cluster: Option<&ClusterHandle>,
+) {
     match load(config, connections) {
         Ok(true) => tracing::info!("loaded renewed certificates"),
         Ok(false) => {}
@@ -25,7 +30,13 @@ pub(crate) fn check_certificates(config: &Config, connections: &ConnectionServic
     }
     let services = &connections.services;
     let keystore = &connections.jobs.keystore;
-    for warning in warnings(config, &services.certificates, |host| keystore.has_certificate(host)) {
+    let files = CertificateFile::in_use(
+        config,
+        &services.certificates,
+        |host| keystore.has_certificate(host),
+        cluster,
+    );
+    for warning in files.iter().filter_map(CertificateFile::problem) {
         tracing::warn!(%warning, "certificate");
     }
     warn_of_certificates(config, keystore);
@@ -69,31 +80,14 @@ fn is_renewed(config: &Config, used: &TlsCertificates) -> Result<bool, ServeErro
     Ok(!in_files.all(|(_, found)| is_used(&found.domain, found.chain.first())))
 }
 
-/// Returns expiry warnings for the hosts' certificate files. Hosts with a stored certificate do not use their files.
-fn warnings(config: &Config, used: &TlsCertificates, is_stored: impl Fn(&str) -> bool) -> Vec<String> {
-    let now = SystemTime::now();
-    let warning = |(domain, leaf)| {
-        let host = config.hosts.iter().find(|host| host.domain == domain)?;
-        expiry(&host.certificate, &leaf, now)?.1
-    };
-    used.configured().into_iter().filter(|(domain, _)| !is_stored(domain)).filter_map(warning).collect()
-}
-
-/// The time until the first of these certificates expires, among those that no stored one replaces.
-fn seconds_left(used: &TlsCertificates, is_stored: impl Fn(&str) -> bool) -> Option<i64> {
-    let now = SystemTime::now();
-    let shown = used.configured().into_iter().filter(|(domain, _)| !is_stored(domain));
-    shown.filter_map(|(_, leaf)| expiry("".as_ref(), &leaf, now)).map(|(seconds, _)| seconds).min()
-}
-
-pub(crate) fn metrics(used: &TlsCertificates, keystore: &Keystore) -> [Metric; 5] {
+pub(crate) fn metrics(context: &AdminContext) -> [Metric; 5] {
+    let keystore = &context.keystore;
+    let files = context.certificate_files();
     let stored = keystore.expiring(1).into_iter().map(|(_, seconds)| seconds);
     let first =
-        stored.chain(seconds_left(used, |host| keystore.has_certificate(host))).min().unwrap_or_default();
+        stored.chain(files.iter().filter_map(CertificateFile::seconds_left)).min().unwrap_or_default();
     let counts = keystore.stats();
-    let files = used.configured().into_iter().filter(|(domain, _)| !keystore.has_certificate(domain));
-    let files = files.filter(|(_, leaf)| stentor_config::is_expiring(leaf, SystemTime::now()));
-    let expiring = files.count() + keystore.warnings().len();
+    let expiring = files.iter().filter(|file| file.is_expiring()).count() + keystore.warnings().len();
     [
         ("stentor_certificate_expiry_seconds", "Seconds until the first certificate expires", first as f64),
         ("stentor_certificates_expiring", "Certificates that expire soon", expiring as f64),
@@ -151,16 +145,16 @@ mod tests {
         };
         let used = load();
         assert!(!is_renewed(&config, &used).expect("readable"));
-        let is_expired =
-            |used: &TlsCertificates| seconds_left(used, |_| false).is_some_and(|seconds| seconds < 0);
-        assert!(
-            is_expired(&used) && warnings(&config, &used, |_| false).concat().contains("a.crt expired on")
-        );
-        assert!(warnings(&config, &used, |_| true).is_empty() && seconds_left(&used, |_| true).is_none());
+        let files =
+            |used: &TlsCertificates, is_stored| CertificateFile::in_use(&config, used, |_| is_stored, None);
+        let expired = files(&used, false).remove(0);
+        assert!(expired.seconds_left() < Some(0) && expired.problem().unwrap().contains("a.crt expired on"));
+        assert!(files(&used, true).is_empty());
         write(4_000);
         assert!(is_renewed(&config, &used).expect("readable"));
         let next = load();
-        assert!(!is_expired(&next) && warnings(&config, &next, |_| false).is_empty());
+        let renewed = files(&next, false).remove(0);
+        assert!(renewed.seconds_left() > Some(0) && renewed.problem().is_none());
         std::fs::remove_file(Path::new(&config.hosts.first().expect("one").key)).expect("removed");
         assert!(is_renewed(&config, &next).is_err());
     }

@@ -132,7 +132,7 @@ impl ReadyState {
         metrics.extend(super::health::backup_metrics(context));
         metrics.push(super::health::alert_metric(context).await);
         metrics.push(super::federation::metric(context.federation.as_deref()));
-        metrics.extend(super::certificates::metrics(&context.services.certificates, &context.keystore));
+        metrics.extend(super::certificates::metrics(context));
         let mut link_bytes = 0;
         if let Some(cluster) = &context.cluster
             && let Some(status) = cluster.status().await
