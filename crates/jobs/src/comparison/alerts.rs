@@ -26,8 +26,6 @@ pub(super) fn settings_alerts(own: &ComparedMember, others: &[ComparedMember]) -
     }
     let mut alerts = Vec::new();
     for (groups, settings) in divisions {
-        let summarize =
-            |group: BTreeSet<&str>| summarize_names(&Vec::from_iter(group.into_iter().map(str::to_owned)));
         alerts.push(AlertSubject::Settings.warning(format!(
             "The cluster members differ in {}: one value is in force on {}. Give all members the same settings, \
              and reload them.",
@@ -36,6 +34,30 @@ pub(super) fn settings_alerts(own: &ComparedMember, others: &[ComparedMember]) -
         )));
     }
     alerts
+}
+
+/// The alert for members that use different folders of uploads.
+pub(super) fn upload_folder_alert(own: &ComparedMember, others: &[ComparedMember]) -> Option<HealthAlert> {
+    let mut by_folder: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
+    let mut is_used = false;
+    for member in others.iter().chain([own]) {
+        if let Some(folder) = member.upload_folder {
+            is_used |= folder.is_used;
+            by_folder.entry(folder.id).or_default().insert(&member.name);
+        }
+    }
+    let groups: BTreeSet<_> = by_folder.into_values().collect();
+    (is_used && groups.len() > 1).then(|| {
+        AlertSubject::Settings.warning(format!(
+            "The cluster members do not share their uploads, so each serves only some files: one folder is used by \
+             {}. Make web.uploads one shared folder, or use a bucket.",
+            Vec::from_iter(groups.into_iter().map(summarize)).join("; another by ")
+        ))
+    })
+}
+
+fn summarize(group: BTreeSet<&str>) -> String {
+    summarize_names(&Vec::from_iter(group.into_iter().map(str::to_owned)))
 }
 
 /// One alert for each offset from this member's clock that is too large.
@@ -81,7 +103,13 @@ mod tests {
 
     fn member(name: &str, settings: Value, clock_offset: i64) -> ComparedMember {
         let settings: Arc<SharedSettings> = Arc::new(serde_json::from_value(settings).unwrap());
-        ComparedMember { name: name.to_owned(), digest: settings.digest(), settings, clock_offset }
+        ComparedMember {
+            name: name.to_owned(),
+            digest: settings.digest(),
+            settings,
+            clock_offset,
+            upload_folder: None,
+        }
     }
 
     fn first_sentences(alerts: &[HealthAlert]) -> Vec<(&str, bool)> {

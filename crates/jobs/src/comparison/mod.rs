@@ -1,12 +1,15 @@
-//! Compares this member with the others: the settings that they should share, and their clocks.
+//! Compares this member with the others: the settings and the folder of uploads that they should share, and their
+//! clocks.
 //!
 //! A member keeps the last response of each other one, so that a health check waits for no link. While all agree, it asks
 //! one of them at each interval, so the cost does not grow with the cluster. A member that reloads its settings, or finds
 //! a difference, makes all others ask it. A member of 0.3.0 does not respond to the request, and is left out.
 
 mod alerts;
+mod upload_folder;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -17,12 +20,14 @@ use stentor_engine::MemberId;
 use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::{ClusterHandle, MemberStatus};
 use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::JobContext;
 use crate::health::{HealthAlert, HealthCheck, HealthScope};
 use crate::limits::MEMBER_COMPARISON_INTERVAL;
 use crate::members::MemberAdminRequest;
+use upload_folder::UploadFolder;
 
 /// Reports the differences between members.
 pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
@@ -40,6 +45,8 @@ pub struct MemberComparison {
 #[derive(Default)]
 struct ComparisonState {
     own: ComparedMember,
+    /// This member's folder of uploads, if it uses one.
+    uploads: Option<PathBuf>,
     others: BTreeMap<u64, ComparedMember>,
     /// True if the other members were not told of this member's last configuration, or of a new difference, yet.
     has_changed: bool,
@@ -84,6 +91,8 @@ struct ComparedMember {
     digest: u64,
     /// The milliseconds by which its clock is ahead of this member's.
     clock_offset: i64,
+    /// Its folder of uploads, if that is known.
+    upload_folder: Option<UploadFolder>,
 }
 
 /// The request for a member's settings and time.
@@ -101,6 +110,9 @@ pub(crate) struct ComparisonResponse {
     time: u64,
     /// `None` if they are the expected ones.
     settings: Option<SharedSettings>,
+    /// The folder of uploads. 0.4.0 sends none.
+    #[serde(default)]
+    upload_folder: Option<UploadFolder>,
 }
 
 impl MemberComparison {
@@ -110,7 +122,9 @@ impl MemberComparison {
         let settings = Arc::new(SharedSettings::new(config));
         let digest = settings.digest();
         let mut state = self.state.lock();
-        state.own = ComparedMember { name: cluster.name.clone(), settings, digest, clock_offset: 0 };
+        state.own = ComparedMember { name: cluster.name.clone(), settings, digest, ..state.own.clone() };
+        state.uploads =
+            (config.has_uploads() && config.s3.bucket.is_none()).then(|| config.web.uploads.clone());
         state.has_changed = true;
         self.wakeup.notify_one();
     }
@@ -119,6 +133,7 @@ impl MemberComparison {
     pub async fn run(self: Arc<Self>, runtime_handle: RuntimeHandle, cluster: ClusterHandle) {
         let mut logged = Vec::new();
         for turn in 0_usize.. {
+            self.identify_upload_folder().await;
             let Some(status) = cluster.status().await else { return };
             let mut others = status.members;
             others.retain(|other| Some(other.member) != status.member);
@@ -145,6 +160,13 @@ impl MemberComparison {
         }
     }
 
+    /// Reads the id in each round, because a shared folder can be mounted late. Uploads report a folder that fails.
+    async fn identify_upload_folder(&self) {
+        let folder = self.state.lock().uploads.clone();
+        let found = spawn_blocking(move || UploadFolder::read(&folder?).ok()).await.ok().flatten();
+        self.state.lock().own.upload_folder = found;
+    }
+
     /// Updates the knowledge of a member. If it does not respond, the last knowledge stays.
     async fn ask(&self, runtime_handle: &RuntimeHandle, member: &MemberStatus, has_changed: bool) {
         let mut known = {
@@ -158,7 +180,8 @@ impl MemberComparison {
             runtime_handle.request_each(vec![(MemberId(member.member), request.encode())]).await;
         let received = JobContext::now();
         let response = responses.pop().flatten().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        let Some(ComparisonResponse { time, settings }) = response else { return };
+        let Some(ComparisonResponse { time, settings, upload_folder }) = response else { return };
+        known.upload_folder = upload_folder;
         known.clock_offset = clock_offset(known.clock_offset, sent, time, received);
         if let Some(settings) = settings {
             known.digest = settings.digest();
@@ -175,7 +198,7 @@ impl MemberComparison {
         }
         let own = self.state.lock().own.clone();
         let settings = (own.digest != request.expected).then(|| SharedSettings::clone(&own.settings));
-        ComparisonResponse { time: JobContext::now(), settings }
+        ComparisonResponse { time: JobContext::now(), settings, upload_folder: own.upload_folder }
     }
 
     fn alerts(&self) -> Vec<HealthAlert> {
@@ -184,7 +207,10 @@ impl MemberComparison {
         let mut others: Vec<_> = state.others.values().cloned().collect();
         drop(state);
         others.sort_by(|one, other| one.name.cmp(&other.name));
-        [alerts::settings_alerts(&own, &others), alerts::clock_alerts(&own, &others)].concat()
+        let mut alerts =
+            [alerts::settings_alerts(&own, &others), alerts::clock_alerts(&own, &others)].concat();
+        alerts.extend(alerts::upload_folder_alert(&own, &others));
+        alerts
     }
 }
 

@@ -40,6 +40,7 @@ mod leavers;
 mod listeners;
 mod managed_databases;
 mod many_people;
+mod member_files;
 mod metrics;
 mod names;
 mod overview;
