@@ -2,6 +2,7 @@
 
 use crate::backend::StoreError;
 use crate::format::{FormatLevelError, LevelNumbering, StoreFormat};
+use crate::ordered::quarantine;
 use parking_lot::Mutex;
 use std::fs::{self, File, Permissions, TryLockError};
 use std::io::{self, Write};
@@ -16,9 +17,13 @@ pub(crate) const MODE: u32 = 0o700;
 const MARKER: &str = "store.json";
 const LOCK: &str = "lock";
 const FILES: &str = "rows";
+/// An empty file that says that the engine's files have had rows.
+const USED: &str = "used";
 /// The folder with the copies of damaged files, and the list of the losses in it.
 pub(crate) const DAMAGE_FOLDER: &str = "damaged";
 pub(crate) const LOSSES: &str = "losses.txt";
+/// The words of a line in that list whose damage was repaired completely.
+pub(crate) const NO_LOSS: &str = "no row is lost";
 /// The formats of the levels. A format is the layout of rows, and the kinds of values in them.
 const FORMATS: LevelNumbering = LevelNumbering(4);
 const FORMAT_MAX: u32 = FORMATS.number(FormatLevel::NEWEST);
@@ -65,9 +70,28 @@ pub enum StoreDirectoryError {
     },
 }
 
-/// True if the store in this directory has had damage that the operator has not dismissed.
-pub fn has_recorded_damage(directory: &Path) -> bool {
-    directory.join(DAMAGE_FOLDER).join(LOSSES).exists()
+/// The damage that the store in this directory has had, and that the operator has not dismissed. It has a sentence for
+/// each file.
+///
+/// # Errors
+/// The list cannot be read.
+pub fn recorded_damage(directory: &Path) -> io::Result<Vec<String>> {
+    match fs::read(directory.join(DAMAGE_FOLDER).join(LOSSES)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        text => Ok(String::from_utf8_lossy(&text?).lines().map(str::to_owned).collect()),
+    }
+}
+
+/// True unless each of these sentences is about a repair that has lost nothing.
+pub fn has_lost_rows(damage: &[String]) -> bool {
+    damage.iter().any(|sentence| !sentence.contains(NO_LOSS))
+}
+
+/// Records that the engine's files in this directory have rows. Without room for that, a later start does it.
+pub(crate) fn mark_used(directory: &Path) {
+    if let Err(error) = File::options().create(true).append(true).open(directory.join(USED)) {
+        tracing::debug!(%error, "could not mark the store as used");
+    }
 }
 
 /// The directory of an open store. It is unlocked when this is dropped.
@@ -116,8 +140,14 @@ impl StoreDirectory {
     }
 
     /// Empties the folder for the engine's files. An interrupted first start can leave some that the engine refuses.
+    /// If the store has had rows, their loss is recorded.
     pub(crate) fn clear(&self) -> io::Result<()> {
         let files = self.files();
+        let used = self.marker.directory.join(USED);
+        if used.try_exists()? {
+            quarantine::record_missing(&files, &files, "all rows are lost, and the store has started empty")?;
+            fs::remove_file(used)?;
+        }
         if files.exists() {
             fs::remove_dir_all(&files)?;
         }

@@ -153,12 +153,16 @@ fn open_engine(config: &StoreConfig, directory: StoreDirectory) -> Result<Box<dy
             #[cfg(feature = "fjall")]
             StorageEngine::Fjall => {
                 let table = crate::ordered::fjall::FjallTable::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::OrderedBackend::open(table)?.with_format(directory_format)))
+                let backend = crate::ordered::OrderedBackend::open(table)?;
+                crate::directory::mark_used(&config.directory);
+                Ok(Box::new(backend.with_format(directory_format)))
             }
             #[cfg(feature = "sled")]
             StorageEngine::Sled => {
                 let table = crate::ordered::sled::SledTable::open(directory, config.cache_bytes)?;
-                Ok(Box::new(crate::ordered::OrderedBackend::open(table)?.with_format(directory_format)))
+                let backend = crate::ordered::OrderedBackend::open(table)?;
+                crate::directory::mark_used(&config.directory);
+                Ok(Box::new(backend.with_format(directory_format)))
             }
             #[cfg(not(all(feature = "fjall", feature = "sled")))]
             _ => Err(StoreError::Engine(format!("not built: {directory:?}"))),

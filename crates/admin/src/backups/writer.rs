@@ -84,7 +84,7 @@ impl BackupWriter {
             name: self.unused_name(time),
             time,
             is_scheduled: self.is_scheduled,
-            has_damage: !damage.is_empty(),
+            has_damage: stentor_store::has_lost_rows(&damage),
             rows: export.rows,
             store_bytes,
             files: saved.files,

@@ -90,10 +90,18 @@ pub(crate) fn is_restart_alert(alert: &HealthAlert) -> bool {
 
 async fn damage(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let Some(store) = context.config().store.embedded() else { return Ok(Vec::new()) };
-    let has_damage = spawn_blocking(move || stentor_store::has_recorded_damage(&store.directory)).await;
-    let text = "A file of the store was damaged, and data may be lost. `stentor store check` lists the losses. To \
-                dismiss this, delete the store's folder `damaged`.";
-    Ok(Vec::from_iter(matches!(has_damage, Ok(true)).then(|| AlertSubject::Database.warning(text))))
+    let damage = spawn_blocking(move || stentor_store::recorded_damage(&store.directory)).await;
+    let text = match damage {
+        Ok(Ok(damage)) if damage.is_empty() => return Ok(Vec::new()),
+        Ok(Ok(damage)) if !stentor_store::has_lost_rows(&damage) => {
+            "A file of the store was damaged and repaired, and no data is lost. Check the disk."
+        }
+        _ => "A file of the store was damaged, and data may be lost. `stentor store check` lists the losses.",
+    };
+    Ok(vec![
+        AlertSubject::Database
+            .warning(format!("{text} To dismiss this, delete the store's folder `damaged`.")),
+    ])
 }
 
 async fn settings(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {

@@ -5,7 +5,7 @@ use stentor_admin::operations::store::Check;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_http::{CopiedFiles, copy_to_bucket};
-use stentor_store::Store;
+use stentor_store::{Store, has_lost_rows};
 
 use super::{ConfigSource, restore};
 
@@ -23,7 +23,9 @@ pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), Cli
         StoreAccess::Store(config) => with_store(&config, |store| Ok(check.run_on(store)?)),
     }?;
     output.print(&report, |report| check.format_output(report))?;
-    let advice = "the store is damaged: see \"A damaged disk\" in docs/troubleshooting.md";
+    let state =
+        if has_lost_rows(&report.damage) { "is damaged" } else { "was damaged, and has lost nothing" };
+    let advice = format!("the store {state}: see \"A damaged disk\" in docs/troubleshooting.md");
     if report.damage.is_empty() { Ok(()) } else { Err(CliError::new(ControlErrorKind::Fault, advice)) }
 }
 

@@ -119,6 +119,8 @@ fn missing_metadata_is_rebuilt_logged_and_reported() {
     assert!(run(folder, &["user", "show", "juliet@example.org"]).status.success());
     let text = String::from_utf8(run(folder, &["store", "check"]).stdout).unwrap();
     assert!(text.contains("keyspaces/1 was damaged") && text.contains("no row is lost"), "{text}");
+    let status = String::from_utf8(run(folder, &["status"]).stdout).unwrap();
+    assert!(status.contains("no data is lost") && !status.contains("may be lost"), "{status}");
 }
 
 #[test]

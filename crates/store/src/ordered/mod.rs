@@ -9,8 +9,7 @@ mod journal;
 mod layout;
 mod migrate;
 mod owner_index;
-#[cfg(feature = "fjall")]
-mod quarantine;
+pub(crate) mod quarantine;
 mod read;
 #[cfg(feature = "fjall")]
 mod salvage;

@@ -1,7 +1,7 @@
 //! The folder `damaged` beside the engine's files. It has a copy of each file that a repair has changed, and the list
 //! of the losses. The operator dismisses them by deleting the folder.
 
-use crate::directory::{DAMAGE_FOLDER, LOSSES, MODE};
+use crate::directory::{DAMAGE_FOLDER, LOSSES, MODE, NO_LOSS, recorded_damage};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -13,12 +13,19 @@ pub(super) fn quarantine(files: &Path, file: &Path, loss: &str) -> io::Result<()
 }
 
 /// Records the loss of a whole file.
-pub(super) fn record_missing(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
+pub(crate) fn record_missing(files: &Path, file: &Path, loss: &str) -> io::Result<()> {
     record_loss(files, file, loss, &[])
 }
 
 fn record_loss(files: &Path, file: &Path, loss: &str, originals: &[PathBuf]) -> io::Result<()> {
     record(files, file, loss, originals)?;
+    if loss == NO_LOSS {
+        tracing::error!(
+            file = %file.display(), loss,
+            "a file of the store is damaged; repairing it, and no row is lost. Check the disk"
+        );
+        return Ok(());
+    }
     tracing::error!(
         file = %file.display(), loss,
         "a file of the store is damaged; continuing without that part. Run `stentor store check`, and \
@@ -29,7 +36,7 @@ fn record_loss(files: &Path, file: &Path, loss: &str, originals: &[PathBuf]) -> 
 
 /// Copies the files of a damaged part of the engine's metadata before it is repaired, and records that.
 pub(super) fn keep_metadata(files: &Path, part: &Path, originals: &[PathBuf]) -> io::Result<()> {
-    record(files, part, "its metadata was rebuilt, and no row is lost", originals)?;
+    record(files, part, &format!("its metadata was rebuilt, and {NO_LOSS}"), originals)?;
     tracing::error!(
         file = %part.display(),
         "metadata of the store is damaged or missing; rebuilding it, and no row is lost. Check the disk, and run \
@@ -65,8 +72,5 @@ fn record(files: &Path, damaged: &Path, loss: &str, originals: &[PathBuf]) -> io
 
 /// The losses, oldest first.
 pub(super) fn losses(files: &Path) -> io::Result<Vec<String>> {
-    match fs::read(files.with_file_name(DAMAGE_FOLDER).join(LOSSES)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        text => Ok(String::from_utf8_lossy(&text?).lines().map(str::to_owned).collect()),
-    }
+    recorded_damage(files.parent().unwrap_or(files))
 }

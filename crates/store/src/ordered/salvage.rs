@@ -6,6 +6,7 @@
 
 use super::{layout, quarantine};
 use crate::backend::StoreError;
+use crate::directory::NO_LOSS;
 use lsm_tree::coding::Decode;
 use lsm_tree::file::MAGIC_BYTES;
 use lsm_tree::table::block::decoder::ParsedItem;
@@ -109,7 +110,7 @@ fn copy_rows(path: &Path, mut writer: Writer) -> lsm_tree::Result<Option<String>
     };
     let ranges = gaps.into_iter().map(describe).collect::<Vec<_>>().join(", ");
     let loss = match ranges.is_empty() || old.as_ref().is_some_and(|old| old.metadata.item_count == rows) {
-        true => "no row is lost".to_owned(),
+        true => NO_LOSS.to_owned(),
         false => format!("rows are lost or have an earlier value, {ranges}"),
     };
     Ok(writer.finish()?.map(|_| loss))

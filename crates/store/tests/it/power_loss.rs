@@ -159,7 +159,8 @@ fn missing_journal_is_reported_once() {
     fs::remove_file(fixture.journal()).unwrap();
     for _ in 0..2 {
         let losses = fixture.open().unwrap().reader().repair().unwrap();
-        assert!(matches!(&*losses, [one] if one.contains("the journal is missing")), "{losses:?}");
+        let [journal, rows] = &*losses else { panic!("{losses:?}") };
+        assert!(journal.contains("the journal is missing") && rows.contains("started empty"), "{losses:?}");
     }
 }
 
@@ -169,7 +170,24 @@ fn new_journal_is_not_compared_with_a_deleted_one() {
     fixture.open().unwrap().reader().on_close().unwrap();
     fs::remove_dir_all(fixture.directory.path().join("store/rows")).unwrap();
     commit(&mut *fixture.open().unwrap(), 1);
-    assert_eq!(fixture.open().unwrap().reader().repair().unwrap().len(), 0);
+    let losses = fixture.open().unwrap().reader().repair().unwrap();
+    assert!(matches!(&*losses, [one] if one.contains("the store has started empty")), "{losses:?}");
+}
+
+#[test]
+fn used_store_does_not_start_empty_in_silence() {
+    for (engine, log) in [(StorageEngine::Fjall, "rows/0.jnl"), (StorageEngine::Sled, "rows/db")] {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || open_backend(&StoreConfig::new(engine, folder.path())).unwrap();
+        commit(&mut *open(), 1);
+        assert_eq!(stentor_store::recorded_damage(folder.path()).unwrap(), [""; 0]);
+        fs::write(folder.path().join(log), "").unwrap();
+        for _ in 0..2 {
+            drop(open());
+            let damage = stentor_store::recorded_damage(folder.path()).unwrap();
+            assert!(damage.len() == 1 && stentor_store::has_lost_rows(&damage), "{engine:?}: {damage:?}");
+        }
+    }
 }
 
 #[test]
