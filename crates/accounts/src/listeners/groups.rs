@@ -8,9 +8,7 @@ use crate::user::{
 use serde::{Deserialize, Serialize};
 use stentor_engine::{InjectedBugs, QueryResult};
 use stentor_entity_core::account_model::collection::STATE;
-use stentor_entity_core::account_model::profile::{
-    NICK_NODE, VCARD4_NODE, contact_name, contact_name_queries,
-};
+use stentor_entity_core::account_model::profile::{contact_name, contact_name_queries};
 use stentor_entity_core::groups::{self, ACCOUNT_RECORD, account_created_at, account_query};
 use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
 use stentor_entity_core::protocol::groups::{
@@ -48,7 +46,8 @@ impl AccountListener for AccountGroups {
             AccountFact::Created | AccountFact::Imported => account.report_creation(),
             AccountFact::Removing { .. } => account.report_removal(),
             AccountFact::MemberStateChanged
-            | AccountFact::ItemPublished { node: NICK_NODE | VCARD4_NODE, .. } => account.report_change(),
+            | AccountFact::ProfileChanged
+            | AccountFact::AssignedNameChanged => account.report_change(),
             AccountFact::PresenceSent(_)
                 if account.existing_state().is_some_and(|own| !own.is_name_reported) =>
             {

@@ -3,6 +3,7 @@
 //!
 //! The list is a macro, so that a call to a listener that does nothing costs nothing.
 
+pub(crate) mod account_name;
 pub(crate) mod authorship;
 pub(crate) mod block_lists;
 pub(crate) mod components;
@@ -30,6 +31,7 @@ macro_rules! each_of_account {
             // First, since a component handles requests in place of all other listeners.
             components::DelegationListener,
             components::PrivilegeListener,
+            account_name::AccountName,
             block_lists::AccountBlockLists,
             conversations::ConversationListener,
             groups::AccountGroups,

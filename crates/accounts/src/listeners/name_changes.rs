@@ -1,7 +1,6 @@
 //! Notifies the server when an account's names may have changed, so that it updates its index of names.
 
 use crate::user::{AccountFact, AccountListener, AccountView};
-use stentor_entity_core::account_model::profile::{NICK_NODE, VCARD4_NODE};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::NameChangeNotice;
 use stentor_xmpp::is_guest;
@@ -18,7 +17,7 @@ impl AccountListener for NameChangeListener {
             AccountFact::Created
                 | AccountFact::Removed
                 | AccountFact::ImportBatchEnd
-                | AccountFact::ItemPublished { node: NICK_NODE | VCARD4_NODE, .. }
+                | AccountFact::ProfileChanged
         );
         if is_change && !is_guest(account.jid()) {
             let notice = NameChangeNotice {}.to_iq().with_from(account.jid().to_jid());

@@ -110,6 +110,10 @@ pub(crate) enum AccountFact<'a> {
     IqResponse(Option<usize>, &'a Stanza),
     /// One of the account's nodes has stored an item.
     ItemPublished { node: &'a str, id: &'a str, xml: &'a str },
+    /// A name in the account's profile may have changed, or who may read it.
+    ProfileChanged,
+    /// An administrator has given the account another name, or has removed it.
+    AssignedNameChanged,
     /// A room to which the account subscribes has new messages, or the subscription has begun or ended.
     Subscription(&'a str),
     /// A room to which the account subscribes has got another name, or was closed or opened for writing.

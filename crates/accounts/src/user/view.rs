@@ -318,6 +318,16 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.share_contacts(self.now, update, self.out.effects)
     }
 
+    /// Stores the name that a contact's account has sent, if its roster item follows it.
+    pub(crate) fn update_account_name(&mut self, contact: &BareJid, name: &str) {
+        self.user.update_account_name(self.now, contact, name, self.out.effects);
+    }
+
+    /// Asks a contact's account for its name, if its roster item follows it.
+    pub(crate) fn request_account_name(&mut self, contact: &BareJid) {
+        self.user.request_account_name(contact, self.out.effects);
+    }
+
     /// The stanzas that this event has sent to other entities so far.
     pub(crate) fn sent(&self) -> impl Iterator<Item = (&EntityKey, &Stanza)> {
         self.out.effects.outgoing().iter().filter_map(|effect| match effect {

@@ -5,7 +5,9 @@ use data_encoding::BASE64;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::profile::{AVATAR_DATA_NODE, NICK_NODE};
+use stentor_entity_core::protocol::names::AssignName;
 use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::VCARD;
 use stentor_xmpp::{BareJid, IqType, ns};
@@ -15,8 +17,8 @@ use crate::cli::table;
 use crate::inputs::AccountJid;
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, WALK_PAGE_SIZE};
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, CallerIdentity, ControlError, Done, Operation, OperationEffect,
+    OperationMetadata, OperationResult, OperationTarget,
 };
 
 /// The magic bytes of the supported image formats, with their media types.
@@ -141,7 +143,7 @@ impl Operation for Show {
 pub struct Change {
     /// The account's address
     pub jid: AccountJid,
-    /// The name. An empty value removes the name
+    /// The name. Contact lists keep it if the user sets another one. An empty value removes the name
     #[arg(long)]
     pub name: Option<String>,
     /// The picture: PNG, JPEG, GIF or WebP, in base64. An empty value removes the picture
@@ -159,7 +161,7 @@ impl Operation for Change {
         OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
         let old = card(context, &self.jid).await?;
         // A full name that differs from the displayed name is a field of its own, which a new name does not replace.
         let keeps_full_name = match (self.name.as_deref(), card_text(&old, "FN")) {
@@ -196,6 +198,10 @@ impl Operation for Change {
             context
                 .request_as((&self.jid, None), IqType::Set, &item.open("nick", NICK_NODE).text(name).build())
                 .await?;
+            let is_by_owner = matches!(caller.identity, CallerIdentity::Owner(_));
+            if !is_by_owner && context.administration.level() >= FormatLevel::NEWEST {
+                context.send_request(&self.jid, AssignName { name: Some(name.clone()) }).await?;
+            }
         }
         Done::OK
     }
@@ -225,7 +231,7 @@ fn card_text(card: &Element, field: &str) -> Option<String> {
     Some(card.child(field, VCARD)?.text()).filter(|text| !text.is_empty())
 }
 
-/// The name that contacts see: the published nickname, or else the vCard's nickname or full name.
+/// The name in the profile: the published nickname, or else the vCard's nickname or full name.
 async fn display_name(
     context: &AdminContext,
     account: &BareJid,

@@ -28,6 +28,9 @@ pub const VCARD_RECORD: &str = "vcard-temp";
 pub const REPLACED_RECORD: &str = "replaced";
 /// The record of the picture's hash, in the collection `state`.
 pub const AVATAR_RECORD: &str = "avatar";
+/// The record whose key `assigned` has the name that an administrator has given the account, in the collection `state`.
+/// From format level 7.
+pub const NAME_RECORD: &str = "name";
 
 /// Items of a node among which the newest is looked for. Clients keep only one.
 const ITEMS_MAX: u32 = 8;
@@ -37,6 +40,8 @@ const NAME_CHARS_MAX: usize = 100;
 /// An account's names and picture.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProfileSummary {
+    /// The name that an administrator has given the account. Rosters have it in place of the other names.
+    pub assigned_name: Option<String>,
     /// The name that the account publishes for its contacts.
     pub nickname: Option<String>,
     /// The full name in its vCard.
@@ -61,6 +66,7 @@ impl ProfileSummary {
         let record = |collection, key: &str| StoreQuery::Record { collection, key: key.into() };
         vec![
             record(ACCOUNT, CREDENTIALS),
+            assigned_name_query(),
             record(STATE, AVATAR_RECORD),
             record(VCARDS, VCARD_RECORD),
             items_query(VCARD4_NODE),
@@ -70,8 +76,8 @@ impl ProfileSummary {
 
     /// Parses the query results. `None` if there is no account.
     pub fn read(results: Vec<QueryResult>) -> Option<Self> {
-        let [QueryResult::Record(Some(_)), avatar, vcard, vcard4, nick] =
-            <[QueryResult; 5]>::try_from(results).ok()?
+        let [QueryResult::Record(Some(_)), assigned, avatar, vcard, vcard4, nick] =
+            <[QueryResult; 6]>::try_from(results).ok()?
         else {
             return None;
         };
@@ -88,6 +94,7 @@ impl ProfileSummary {
         };
         let published = newest_payload(NICK_NODE, nick).and_then(|nick| single_line(&nick.text()));
         Some(Self {
+            assigned_name: assigned_name(&assigned),
             nickname: published.or_else(|| card_field("nickname", "NICKNAME")),
             full_name: card_field("fn", "FN"),
             picture_hash: record_text(&avatar, "hash"),
@@ -111,13 +118,17 @@ pub fn public_name(results: &[QueryResult]) -> Option<String> {
 /// The store queries whose results [`contact_name`] takes.
 pub fn contact_name_queries() -> Vec<StoreQuery> {
     let node = StoreQuery::Record { collection: NODES, key: NICK_NODE.into() };
-    [node, items_query(NICK_NODE)].into_iter().chain(public_name_queries()).collect()
+    [assigned_name_query(), node, items_query(NICK_NODE)].into_iter().chain(public_name_queries()).collect()
 }
 
-/// The name under which the server puts an account on a roster. Apps show that in place of the nickname, so it is the
-/// nickname, if all contacts may read that. Otherwise it is the public name.
+/// The name under which the server puts an account on a roster: the one that an administrator has given it, or else that
+/// in its profile. Apps show it in place of the nickname, so the latter is the nickname, if all contacts may read that.
+/// Otherwise it is the public name.
 pub fn contact_name(results: Vec<QueryResult>) -> Option<String> {
-    let [node, items, public @ ..] = <[QueryResult; 4]>::try_from(results).ok()?;
+    let [assigned, node, items, public @ ..] = <[QueryResult; 5]>::try_from(results).ok()?;
+    if let Some(name) = assigned_name(&assigned) {
+        return Some(name);
+    }
     if let QueryResult::Record(Some(node)) = node
         && let Some(node) = NodeRecord::parse(&node.value)
         && matches!(node.config.access_model(), AccessModel::Open | AccessModel::Presence)
@@ -126,6 +137,19 @@ pub fn contact_name(results: Vec<QueryResult>) -> Option<String> {
         return Some(nickname);
     }
     public_name(&public)
+}
+
+/// The name of a contact that an operator or an invitation has added: its [`contact_name`], or else its username.
+pub fn contact_name_or_username(account: &BareJid, results: Vec<QueryResult>) -> String {
+    contact_name(results).unwrap_or_else(|| account.local().unwrap_or_else(|| account.domain()).to_owned())
+}
+
+fn assigned_name_query() -> StoreQuery {
+    StoreQuery::Record { collection: STATE, key: NAME_RECORD.into() }
+}
+
+fn assigned_name(result: &QueryResult) -> Option<String> {
+    record_text(result, "assigned")
 }
 
 /// The commands that give a new account its name, in the vCard and as the nickname. They replace the whole vCard.

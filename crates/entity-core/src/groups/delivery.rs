@@ -166,6 +166,7 @@ impl LoadedGroup {
             membership,
             is_imported: member.is_imported,
             contacts: Vec::new(),
+            named_by_group: Vec::new(),
             dormant: Vec::new(),
             removed: None,
         };
@@ -192,6 +193,9 @@ impl LoadedGroup {
                 Some(contact) if contact.state.is_active() && member.state.is_active() => {
                     let name = contact.name.as_ref().or(contact.profile_name.as_ref());
                     update.contacts.push((other.clone(), name.cloned()));
+                    if contact.name.is_some() {
+                        update.named_by_group.push(other.clone());
+                    }
                 }
                 Some(_) if keeps_dormant => update.dormant.push(other.clone()),
                 _ => removed.push(other.clone()),

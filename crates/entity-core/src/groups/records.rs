@@ -165,7 +165,8 @@ pub struct MemberRecord {
     /// The name under which the others see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The name in the account's profile, which the others see if `name` is `None`. From format level 6.
+    /// The account's [name on rosters](crate::account_model::profile::contact_name), which the others see if `name` is
+    /// `None`. From format level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) profile_name: Option<String>,
     /// The state that the account has last reported.

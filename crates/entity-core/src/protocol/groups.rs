@@ -22,6 +22,9 @@ pub struct GroupUpdate {
     pub is_imported: bool,
     /// The localparts and names of the members that belong on its roster.
     pub contacts: Vec<(String, Option<String>)>,
+    /// The localparts of those `contacts` whose names the group gives. The others have their accounts' names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named_by_group: Vec<String>,
     /// The localparts of the members that would belong on it, if neither they nor the account were dormant. From format
     /// level 7.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -57,7 +60,7 @@ pub struct GroupUpdateAck {
     pub local: String,
     /// The number of contacts for which its roster had no room. `None` if the account cannot be a member.
     pub missing: Option<usize>,
-    /// The name in the account's profile.
+    /// The account's [name on rosters](crate::account_model::profile::contact_name).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile_name: Option<String>,
     /// Whether the account is disabled or deleted.

@@ -14,6 +14,7 @@ pub mod conversations;
 pub mod declarations;
 pub mod groups;
 pub mod invitations;
+pub mod names;
 pub mod node_commands;
 pub mod nodes;
 pub mod occupant_session;

@@ -14,7 +14,7 @@ use crate::user::{
     ProtocolFeature, exclusive,
 };
 use stentor_engine::Collection;
-use stentor_entity_core::account_model::profile::AVATAR_RECORD;
+use stentor_entity_core::account_model::profile::{AVATAR_RECORD, NICK_NODE};
 use stentor_entity_core::node_model::item::{ItemRecord, NODES};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::nodes::{
@@ -188,6 +188,13 @@ impl AccountListener for PepListener {
 }
 
 impl PepView<'_> {
+    /// Reports that the items or the configuration of a node have changed, if it has the account's names.
+    pub(super) fn report_profile_change(&mut self, node: &str) {
+        if matches!(node, NICK_NODE | vcard4::NODE) {
+            self.emit(AccountFact::ProfileChanged);
+        }
+    }
+
     /// Handles a change of a node's last item. The vCard4 and avatar nodes also have a legacy form.
     pub(super) fn on_item_changed(&mut self, node: &str, item: Option<&ItemRecord>) {
         match node {

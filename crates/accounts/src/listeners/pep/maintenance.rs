@@ -91,6 +91,7 @@ impl PepView<'_> {
             }
             if !expired.is_empty() {
                 self.put_node(&name, Some(before), &node);
+                self.report_profile_change(&name);
             }
             if kept.is_empty() {
                 self.on_item_changed(&name, None);

@@ -75,6 +75,7 @@ pub(crate) fn configure(verb: Xml<'_>) -> HandlerResult {
         node.config = config;
         account.end_unauthorized_subscriptions(&name, &mut node);
         account.put_node(&name, is_stored.then_some(node.bytes), &node);
+        account.report_profile_change(&name);
         if node.count > 0 && node.config.expiry().is_some() {
             account.schedule_expiry(request.now.unix);
         }
@@ -137,6 +138,7 @@ fn remove_all_items(name: Box<str>, is_deleted: bool, redirect: Option<Box<str>>
                     account.notify(&name, &node, &event);
                 }
                 account.on_item_changed(&name, None);
+                account.report_profile_change(&name);
                 xep_0402_bookmarks::notify_legacy_clients(account, request, &name, HandlerResponse::Empty)
             };
         query_then(all, next)

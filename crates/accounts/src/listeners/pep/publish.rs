@@ -176,6 +176,7 @@ impl PepView<'_> {
             self.schedule_expiry(item.at + expiry);
         }
         self.on_item_changed(&name, Some(&item));
+        self.report_profile_change(&name);
         then(self, request, &id)
     }
 }
@@ -270,6 +271,7 @@ pub(crate) fn remove_items(name: Box<str>, ids: Vec<Box<str>>, must_notify: bool
                 if node.last.is_none() {
                     account.on_item_changed(&name, None);
                 }
+                account.report_profile_change(&name);
                 xep_0402_bookmarks::notify_legacy_clients(account, request, &name, HandlerResponse::Empty)
             };
         query_then(queries, next)

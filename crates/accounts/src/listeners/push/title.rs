@@ -13,7 +13,7 @@ impl PushView<'_> {
     }
 
     fn roster_name(&self, sender: &Jid) -> Option<String> {
-        single_line(self.roster().get(&sender.to_bare())?.name.as_deref()?)
+        single_line(self.roster().get(&sender.to_bare())?.shown_name()?)
     }
 
     /// The store queries whose results [`Self::title`] needs.

@@ -1,6 +1,7 @@
 //! Contacts: the roster, subscriptions, presence and blocking.
 
 mod approvals;
+mod names;
 mod online;
 mod presence_resync;
 mod rfc_6121_presence;

@@ -98,20 +98,20 @@ impl User {
             return Err(self.roster_full_error());
         }
         let mut item = self.roster.own_item(&jid);
-        // A client echoes the name and the groups that it was shown. Shared ones do not become the user's own.
+        // A client echoes the name and the groups that it was shown. The server's do not become the user's own.
         let shares = self.roster.shares(&item.jid);
         let mut groups = groups(given)?;
-        let shared_name = shares.iter().find_map(|share| share.name.as_deref());
+        let default_name = self.roster.get(&jid).and_then(RosterItem::default_name);
         let name = given.attribute("name").filter(|name| !name.is_empty());
-        if item.name.is_some() || name != shared_name {
-            item.name = name.map(Into::into);
+        if item.chosen_name.is_some() || name != default_name {
+            item.chosen_name = name.map(Into::into);
         }
         groups.retain(|group| {
             item.extras.groups.contains(group) || shares.iter().all(|share| share.label != *group)
         });
         item.is_listed |= shares.is_empty() || !groups.is_empty();
         item.set_groups(groups);
-        if item.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
+        if item.chosen_name.as_ref().is_some_and(|name| name.len() > NAME_BYTES_MAX) {
             return Err(limit_error(format!(
                 "the name of a contact can have at most {NAME_BYTES_MAX} bytes"
             )));

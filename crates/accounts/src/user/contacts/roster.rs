@@ -1,7 +1,8 @@
 //! The roster as data: contacts and their items, as they are loaded, stored and shown.
 //!
 //! The item of a contact from a group has two layers. Its fields show it with everything that groups add, and all
-//! readers use those. A change to an item starts from the user's own layer ([`Roster::own_item`]).
+//! readers use those. A change to an item starts from the user's own layer ([`Roster::own_item`]). Its name has
+//! [several sources](super::names).
 //!
 //! While the user or the contact is dormant, a group adds nothing that clients see, and no presence. The item stays,
 //! with the name that the user gave it, and the contact is no stranger to scripts and to the archive.
@@ -25,7 +26,8 @@ pub(crate) struct Roster {
 #[derive(Clone, Debug)]
 pub(crate) struct RosterItem {
     pub jid: BareJid,
-    pub name: Option<Box<str>>,
+    /// The name that the user has given the contact. Clients see [`Self::shown_name`].
+    pub chosen_name: Option<Box<str>>,
     pub subscription: RosterSubscription,
     /// True if the user has added the contact. If not, there may only be a request from the contact.
     pub is_listed: bool,
@@ -40,6 +42,8 @@ pub(crate) struct RosterItemExtras {
     pub groups: Vec<Box<str>>,
     /// The complete subscription request that waits for the user's answer (RFC 6121 3.1.3).
     pub request: Option<Box<str>>,
+    /// The name of the contact's account, if an operator or an invitation has added the contact.
+    pub account_name: Option<Box<str>>,
     /// The ids of the common groups in which the user or the contact is dormant.
     dormant_in: Vec<Box<str>>,
     /// Set if the contact is in a group with the user, and both are active there.
@@ -50,7 +54,6 @@ pub(crate) struct RosterItemExtras {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SharedRosterLayer {
     shares: Box<[SharedGroupEntry]>,
-    name: Option<Box<str>>,
     groups: Box<[Box<str>]>,
     subscription: RosterSubscription,
     is_listed: bool,
@@ -66,11 +69,14 @@ pub(crate) struct SharedGroupEntry {
     /// The contact's name in that group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
+    /// True if the group gives that name. Otherwise it is that of the contact's account.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_named_by_group: bool,
 }
 
 impl ConstEmpty for RosterItemExtras {
     const EMPTY: &'static Self =
-        &Self { groups: Vec::new(), request: None, dormant_in: Vec::new(), shared: None };
+        &Self { groups: Vec::new(), request: None, account_name: None, dormant_in: Vec::new(), shared: None };
 }
 
 /// An item as it is stored.
@@ -97,6 +103,9 @@ struct StoredRosterItem {
     /// From format level 7.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     dormant_in: Vec<Box<str>>,
+    /// From format level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    account_name: Option<Box<str>>,
 }
 
 impl RosterItem {
@@ -104,7 +113,7 @@ impl RosterItem {
     pub(crate) fn new(jid: BareJid) -> Self {
         Self {
             jid,
-            name: None,
+            chosen_name: None,
             subscription: RosterSubscription::default(),
             is_listed: false,
             is_introduced: false,
@@ -120,6 +129,11 @@ impl RosterItem {
     /// Sets the subscription request that waits for the user's answer.
     pub(crate) fn set_request(&mut self, request: Option<Box<str>>) {
         self.extras = RosterItemExtras { request, ..(*self.extras).clone() }.into();
+    }
+
+    /// Sets [`RosterItemExtras::account_name`].
+    pub(super) fn set_account_name(&mut self, name: &str) {
+        self.extras = RosterItemExtras { account_name: Some(name.into()), ..(*self.extras).clone() }.into();
     }
 
     /// The shared groups that contribute to this item.
@@ -162,22 +176,23 @@ impl RosterItem {
         let extras = RosterItemExtras {
             groups: own.groups.to_vec(),
             request: self.extras.request.clone(),
+            account_name: self.extras.account_name.clone(),
             dormant_in: self.extras.dormant_in.clone(),
             shared: None,
         }
         .into();
         let jid = self.jid.clone();
-        let name = own.name.clone();
-        Self { jid, name, subscription: own.subscription, is_listed: own.is_listed, extras, ..*self }
+        let chosen_name = self.chosen_name.clone();
+        Self { jid, chosen_name, subscription: own.subscription, is_listed: own.is_listed, extras, ..*self }
     }
 
-    /// The user's own item with what these groups add: subscriptions in both directions, their names as groups of the
-    /// roster, and a name unless the user has chosen one.
+    /// The user's own item with what these groups add: subscriptions in both directions, and their names as groups of
+    /// the roster.
     pub(crate) fn with_shares(self, shares: Vec<SharedGroupEntry>) -> Self {
         if shares.is_empty() {
             return self;
         }
-        let Self { jid, name, subscription, is_listed, is_introduced, extras } = self;
+        let Self { jid, chosen_name, subscription, is_listed, is_introduced, extras } = self;
         let mut groups = extras.groups.clone();
         for entry in &shares {
             if !groups.contains(&entry.label) {
@@ -185,13 +200,11 @@ impl RosterItem {
             }
         }
         groups.shrink_to_fit();
-        let shown = name.clone().or_else(|| shares.iter().find_map(|entry| entry.name.clone()));
         let own_groups = extras.groups.clone().into();
-        let shared =
-            SharedRosterLayer { shares: shares.into(), name, groups: own_groups, subscription, is_listed };
+        let shared = SharedRosterLayer { shares: shares.into(), groups: own_groups, subscription, is_listed };
         let extras = RosterItemExtras { groups, shared: Some(Box::new(shared)), ..(*extras).clone() }.into();
         let subscription = RosterSubscription { state: SubscriptionState::Both, approved: false };
-        Self { jid, name: shown, subscription, is_listed: true, is_introduced, extras }
+        Self { jid, chosen_name, subscription, is_listed: true, is_introduced, extras }
     }
 
     /// Encodes the item for the store: the user's own layer, and the shared groups beside it.
@@ -199,7 +212,7 @@ impl RosterItem {
         let own = self.without_shares();
         let stored = StoredRosterItem {
             v: 1,
-            name: own.name,
+            name: own.chosen_name,
             groups: own.extras.groups.clone(),
             subscription: own.subscription.attribute().to_owned(),
             listed: own.is_listed,
@@ -209,6 +222,7 @@ impl RosterItem {
             request: own.extras.request.clone(),
             shares: self.shares().to_vec(),
             dormant_in: own.extras.dormant_in.clone(),
+            account_name: own.extras.account_name.clone(),
         };
         stored::encode(&stored)
     }
@@ -223,11 +237,11 @@ impl RosterItem {
             stored.pending_in,
         )?;
         let jid = BareJid::parse(jid).ok()?;
-        let StoredRosterItem { groups, request, dormant_in, .. } = stored;
-        let extras = RosterItemExtras { groups, request, dormant_in, shared: None }.into();
+        let StoredRosterItem { groups, request, account_name, dormant_in, .. } = stored;
+        let extras = RosterItemExtras { groups, request, account_name, dormant_in, shared: None }.into();
         let own = Self {
             jid,
-            name: stored.name,
+            chosen_name: stored.name,
             subscription,
             is_listed: stored.listed,
             is_introduced: false,
@@ -254,7 +268,7 @@ impl RosterItem {
     /// Writes the item as an `<item/>` of the query (RFC 6121 2.1.2).
     pub(crate) fn write(&self, query: ElementBuilder) -> ElementBuilder {
         let mut item = query.open("item", ns::ROSTER).attr("jid", self.jid.as_str());
-        if let Some(name) = &self.name {
+        if let Some(name) = self.shown_name() {
             item = item.attr("name", name);
         }
         item = item.attr("subscription", self.subscription.attribute());
@@ -345,6 +359,14 @@ impl Roster {
     /// Contacts that get the user's presence.
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = &BareJid> {
         self.items.iter().filter(|item| item.subscription.state.is_from()).map(|item| &item.jid)
+    }
+
+    /// Contacts that get the user's presence whether or not they are in a common group.
+    pub(crate) fn own_subscribers(&self) -> impl Iterator<Item = &BareJid> {
+        let is_subscriber = |item: &&RosterItem| {
+            item.extras.shared.as_ref().map_or(item.subscription, |own| own.subscription).state.is_from()
+        };
+        self.items.iter().filter(is_subscriber).map(|item| &item.jid)
     }
 
     /// Contacts whose presence the user gets.

@@ -4,8 +4,8 @@ use super::rfc_6121_presence::bare_presence;
 use super::rfc_6121_subscription::SubscriptionState;
 use super::roster::{RosterItem, SharedGroupEntry};
 use crate::user::{AccountFact, User};
-use std::collections::BTreeMap;
-use stentor_engine::{Effects, Now};
+use std::collections::{BTreeMap, BTreeSet};
+use stentor_engine::{Effects, FormatLevel, Now};
 use stentor_entity_core::node_model::item::NODES;
 use stentor_entity_core::protocol::groups::GroupUpdate;
 use stentor_xmpp::{BareJid, PresenceType};
@@ -76,12 +76,12 @@ impl User {
             }
         };
         wanted.extend(update.dormant.iter().map(|local| (&**local, GroupShare::Dormant)));
+        let named_by_group: BTreeSet<&String> = update.named_by_group.iter().collect();
         for (local, name) in &update.contacts {
             let name = name.as_deref().map(Into::into);
-            wanted.insert(
-                local,
-                GroupShare::Visible(SharedGroupEntry { id: id.into(), label: label.into(), name }),
-            );
+            let is_named_by_group = named_by_group.contains(local);
+            let entry = SharedGroupEntry { id: id.into(), label: label.into(), name, is_named_by_group };
+            wanted.insert(local, GroupShare::Visible(entry));
         }
         let mut changes = Vec::new();
         for (local, share) in wanted {
@@ -110,13 +110,22 @@ impl User {
             shares.push(entry);
         }
         shares.sort_by(|one, other| one.id.cmp(&other.id));
-        if shares == before {
-            return self.replace_silently(now, own.with_shares(shares), effects);
-        }
         let state = own.subscription.state;
         let was_shared = !before.is_empty();
         let is_shared = !shares.is_empty();
-        self.replace_item(now, own.with_shares(shares), effects);
+        let item = own.with_shares(shares);
+        // The first update after an upgrade adds the source of a name, which clients do not see.
+        let shown = |item: &RosterItem| {
+            let shares =
+                item.shares().iter().map(|share| (share.id.clone(), share.label.clone(), share.name.clone()));
+            (Vec::from_iter(shares), item.shown_name().map(str::to_owned))
+        };
+        if item.shares() == before
+            || self.roster.get(contact).is_some_and(|known| shown(known) == shown(&item))
+        {
+            return self.replace_silently(now, item, effects);
+        }
+        self.replace_item(now, item, effects);
         if was_shared && !is_shared && !state.is_from() {
             self.send_presence_to(contact, false, effects);
         }
@@ -125,7 +134,7 @@ impl User {
         }
     }
 
-    /// Adds a contact with subscriptions in both directions. A contact that is on the roster already keeps its name.
+    /// Adds a contact with subscriptions in both directions. `name` is that of its account.
     pub(crate) fn add_mutual_contact(
         &mut self,
         now: Now,
@@ -135,8 +144,13 @@ impl User {
     ) {
         let was_mutual = self.is_mutual(contact);
         let mut item = self.roster.own_item(contact);
-        if self.roster.get(contact).is_none_or(|known| !known.is_visible()) && !name.is_empty() {
-            item.name.get_or_insert(name.into());
+        let is_new = self.roster.get(contact).is_none_or(|known| !known.is_visible());
+        if !name.is_empty() {
+            if self.hosts.level >= FormatLevel::NEWEST {
+                item.set_account_name(name);
+            } else if is_new {
+                item.chosen_name.get_or_insert(name.into());
+            }
         }
         item.is_listed = true;
         item.subscription.state = SubscriptionState::Both;

@@ -136,6 +136,7 @@ impl User {
         }
         if kind == SubscriptionType::Subscribed && change.deliver {
             self.emit(now, AccountFact::Subscribed(&contact), effects);
+            self.request_account_name(&contact, effects);
         }
     }
 

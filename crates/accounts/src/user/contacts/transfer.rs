@@ -13,7 +13,7 @@ use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaKind};
 pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let item = RosterItem::parse(&record.key, &record.value)?.without_shares();
     let contact = TransferContact {
-        name: item.name.as_deref().map(Into::into),
+        name: item.shown_name().map(Into::into),
         groups: item.extras.groups.iter().map(ToString::to_string).collect(),
         asks: item.subscription.asks(),
         is_approved: item.subscription.approved,
@@ -51,7 +51,7 @@ impl User {
             RosterSubscription::from_stored(contact.subscription(), contact.asks, contact.is_approved, false);
         item.subscription = subscription.unwrap_or_default();
         item.is_listed = true;
-        item.name = contact.name.as_deref().filter(|name| !name.is_empty()).map(Into::into);
+        item.chosen_name = contact.name.as_deref().filter(|name| !name.is_empty()).map(Into::into);
         item.set_groups(
             contact.groups.iter().filter(|group| !group.is_empty()).map(|group| (**group).into()).collect(),
         );
