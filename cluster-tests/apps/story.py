@@ -23,6 +23,7 @@ from web_chat import WebChat
 from world import World
 
 NAMES = {"ann": "Ann Chen", "cat": "Cat Novak", "pat": "Pat Okoye", "wes": "Wes Young"}
+GROUP_NAMES = {"choir": "Choir", "class-5a": "Class 5a", "class-6a": "Class 6a"}
 CLUB = f"chess@rooms.{network.OTHER_DOMAIN}"
 
 
@@ -127,7 +128,7 @@ class Story(World):
                 "group", "create", self.group("choir"), *(one.jid for one in founders), "--name", "Choir", "--room"
             )
             self.groups["choir"] = set(founders)
-            self.enter(choir, *founders)
+            self.admit("choir", *founders)
             if not self.is_short:
                 self.pat_reads_bookmarks()
             self.settle()
@@ -148,8 +149,13 @@ class Story(World):
     def adds_newcomer(self, id, person):
         self.server.run("group", "add", self.group(id), person.jid)
         self.groups[id].add(person)
-        self.enter(self.room(id), person)
-        self.announce(f"You are now a member of the room {self.room(id)}.", person, is_archived=False)
+        self.admit(id, person)
+
+    def admit(self, id, *people):
+        """Expects that people join the room of their group, and are told of it."""
+        self.enter(self.room(id), *people)
+        text = f"You are now a member of the room “{GROUP_NAMES[id]}” ({self.room(id)})."
+        self.announce(text, *people, is_archived=False)
 
     def cat_creates_a_private_group(self):
         ann, cat, garden = self.ann, self.cat, self.room("garden")
@@ -210,13 +216,12 @@ class Story(World):
         with self.step("The classes get rooms"):
             self.server.run("group", "create", new, "--name", "Class 6a", "--room")
             self.server.run("group", "change", old, "--room")
-            self.enter(self.room("class-5a"), cat, wes)
+            self.admit("class-5a", cat, wes)
         with self.step("Class 5a moves up"):
             self.server.run("group", "move-all", "--from", old, "--to", new)
             self.groups["class-6a"] = self.groups.pop("class-5a")
             self.leave(self.room("class-5a"), cat, wes)
-            self.enter(self.room("class-6a"), cat, wes)
-            self.announce(f"You are now a member of the room {self.room('class-6a')}.", cat, wes, is_archived=False)
+            self.admit("class-6a", cat, wes)
             self.settle()
             self.say(wes, self.room("class-6a"), "New year")
 

@@ -212,13 +212,9 @@ impl LoadedGroup {
         let head = &self.stored.head;
         let user = |local: &String| (local.clone(), head.has_room && self.stored.member(local).is_some());
         let batch = self.pending.room_members.iter().take(ROOM_BATCH_SIZE);
-        // Imported members, and those with whom the room begins, only get a bookmark.
-        let can_announce = head.room_since != 0;
-        let is_announced = |local: &&String| {
-            let member = self.stored.member(local);
-            can_announce
-                && member.is_some_and(|member| !member.is_imported && member.changed > head.room_since)
-        };
+        // Some apps have no bookmarks, and learn of the room only by a notice. Imported members know their room.
+        let is_announced =
+            |local: &&String| self.stored.member(local).is_some_and(|member| !member.is_imported);
         let is_deleted = |local: &&String| {
             context.level >= FormatLevel::NEWEST
                 && self.stored.member(local).is_some_and(|member| member.state == MemberState::Deleted)

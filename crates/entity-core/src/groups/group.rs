@@ -167,10 +167,14 @@ impl GroupDraft<'_> {
                 }
             }
             GroupEdit::Configure { name, has_room } => {
+                let is_room_added = has_room == Some(true) && !head.has_room;
                 head.name = name.unwrap_or_else(|| head.name.clone());
                 head.has_room = has_room.unwrap_or(head.has_room);
                 if has_room == Some(true) {
                     self.resync_room();
+                }
+                if is_room_added {
+                    self.clear_imported();
                 }
             }
             GroupEdit::Add(users) => {
@@ -227,6 +231,15 @@ impl GroupDraft<'_> {
                 },
             );
             self.change_contact(&local, state.is_active());
+        }
+    }
+
+    /// Makes imported members ordinary ones, for a room that they have not had on the other server.
+    fn clear_imported(&mut self) {
+        for (local, member) in &mut self.group.stored.members {
+            if std::mem::take(&mut member.is_imported) {
+                self.touched.insert(local.clone());
+            }
         }
     }
 

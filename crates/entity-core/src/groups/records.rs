@@ -178,7 +178,8 @@ pub struct MemberRecord {
     /// True if it has left. The record stays until everybody knows.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_left: bool,
-    /// True if an import has added it. The account then has the bookmarks that it wants.
+    /// True if an import has added it, and the group has got no room since. The account then has the bookmarks that it
+    /// wants, and needs no notice of the room.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_imported: bool,
     /// The last version that concerns this account.

@@ -67,6 +67,10 @@ impl RoomListener for GroupRoomListener {
         self.claim.is_some()
     }
 
+    fn assigned_name(&self) -> Option<&str> {
+        self.claim.as_ref().map(|claim| claim.name.as_str())
+    }
+
     fn manages_member(&self, user: &BareJid) -> bool {
         self.members.contains_key(user)
     }

@@ -83,6 +83,11 @@ pub(crate) trait RoomListener: Default + Send + 'static {
         false
     }
 
+    /// The name that an administrator has given the room, and that no owner can change.
+    fn assigned_name(&self) -> Option<&str> {
+        None
+    }
+
     /// True if it would make this person a member again after the loss of their affiliation.
     fn manages_member(&self, _user: &BareJid) -> bool {
         false
@@ -239,6 +244,12 @@ impl Room {
         let mut is_membership_managed = false;
         each!(L => is_membership_managed |= self.listeners.get().is_some_and(L::manages_membership));
         is_membership_managed
+    }
+
+    pub(super) fn assigned_name(&self) -> Option<&str> {
+        let mut name = None;
+        each!(L => name = name.or_else(|| self.listeners.get().and_then(L::assigned_name)));
+        name
     }
 
     pub(super) fn is_member_managed(&self, user: &BareJid) -> bool {

@@ -2,6 +2,7 @@
 //! file of its own. [`xep_0163_pep`] decides who may send which.
 
 mod followed;
+mod group_bookmarks;
 mod last_items;
 mod listener;
 mod lost_access;

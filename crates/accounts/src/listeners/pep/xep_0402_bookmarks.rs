@@ -1,8 +1,10 @@
 //! XEP-0402 PEP Native Bookmarks, version 1.2.0: each room is an item of a node. Old clients only know the list of
 //! XEP-0048, in a node of its own or in private storage (XEP-0049). They read and change the same rooms by that list.
 //!
-//! Other content of such a list stays in private storage. So does a room without a valid address.
+//! Other content of such a list stays in private storage. So does a room without a valid address. The rooms of
+//! groups have [rules of their own](super::group_bookmarks).
 
+use super::group_bookmarks::DefaultNickname;
 use super::{PepView, xep_0049_private_storage as private};
 use crate::listeners::pep;
 use crate::user::{HandlerResponse, HandlerResult, IqRequest, ProtocolFeature, and_then, query_then};
@@ -42,7 +44,8 @@ pub(crate) fn is_list(element: ElementRef<'_>) -> bool {
 
 /// Responds to a request to private storage with the complete list.
 pub(crate) fn for_private_storage() -> HandlerResult {
-    with_list(|_, _, list| {
+    with_list(|account, request, list| {
+        account.mark_bookmarks_seen(request, list);
         Ok(HandlerResponse::Payload(
             ElementBuilder::new("query", private::NAMESPACE).child(list.root()).build(),
         ))
@@ -51,7 +54,8 @@ pub(crate) fn for_private_storage() -> HandlerResult {
 
 /// Responds to a request for the items of the node with the complete list.
 pub(crate) fn as_items() -> HandlerResult {
-    with_list(|_, _, list| {
+    with_list(|account, request, list| {
+        account.mark_bookmarks_seen(request, list);
         let items = ElementBuilder::new("pubsub", PUBSUB).open("items", PUBSUB).attr("node", OLD);
         let item = items.open("item", PUBSUB).attr("id", CURRENT).child(list.root());
         Ok(HandlerResponse::Payload(item.build()))
@@ -117,10 +121,14 @@ pub(crate) fn notify_legacy_clients(
 
 /// Changes a bookmark for the server. One that exists is not replaced. The request must have exclusive access.
 pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmark) -> HandlerResult {
-    with_bookmarks(move |_, _, _, items| {
+    with_bookmarks(move |account, _, _, items| {
         let existing = BookmarkIndex::new(&items).find(&room);
         let id: Box<str> = existing.map_or_else(|| room.as_str().into(), |(id, _)| id.clone());
-        let Some(name) = name else { return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true) };
+        let Some(name) = name else {
+            account.set_bookmark_unseen(&room, false);
+            return pep::publish::remove_items(BOOKMARKS.into(), vec![id], true);
+        };
+        let is_new = existing.is_none();
         let new = ElementBuilder::new("conference", BOOKMARKS).attr("name", name);
         let new = match (existing.and_then(|(_, item)| item.payload()), old_name) {
             (None, None) => new.attr("autojoin", "true"),
@@ -138,7 +146,10 @@ pub(super) fn change_for_server(SetBookmark { room, name, old_name }: SetBookmar
             pep::publish::PublishRequest { node: BOOKMARKS.into(), id: Some(id), xml, options: None };
         pep::publish::publish_item(
             publication,
-            Box::new(|account, request, _| {
+            Box::new(move |account, request, _| {
+                if is_new {
+                    account.set_bookmark_unseen(&room, true);
+                }
                 notify_legacy_clients(account, request, BOOKMARKS, HandlerResponse::Empty)
             }),
         )
@@ -210,34 +221,39 @@ fn with_list(with: BookmarkListCallback) -> HandlerResult {
         let rest = private::parse_element(query_result.first());
         let count = pep::parse_node(query_result.get(1)).map_or(0, |node| node.count);
         if count == 0 {
-            return with(account, request, &list(rest.as_ref(), &[]));
+            return with(account, request, &list(rest.as_ref(), &[], &DefaultNickname::default()));
         }
         let next =
             move |account: &mut PepView<'_>, request: &IqRequest<'_>, query_result: Vec<QueryResult>| {
                 let items = item::parse_items(BOOKMARKS, query_result.into_iter().next());
-                with(account, request, &list(rest.as_ref(), &items))
+                let list = list(rest.as_ref(), &items, &account.default_nickname());
+                with(account, request, &list)
             };
         query_then(vec![item::query_all(BOOKMARKS, count)], next)
     };
     query_then(queries, next)
 }
 
-/// The list of all rooms, with its other content (5.3.1).
-fn list(rest: Option<&Element>, items: &[Bookmark]) -> Element {
+/// The list of these rooms, followed by the content of `rest` (5.3.1).
+fn list(rest: Option<&Element>, items: &[Bookmark], nickname: &DefaultNickname) -> Element {
     let mut list = ElementBuilder::new("storage", OLD);
     for (jid, item) in items {
         // A room that cannot be read is left out, so that clients still see the others.
         let Some(room) = item.payload() else { continue };
-        list = list.child(to_legacy(jid, &room).root());
+        list = list.child(nickname.add_to(to_legacy(jid, &room)).root());
     }
     rest.into_iter().flat_map(Element::children).fold(list, ElementBuilder::child).build()
 }
 
 /// Stores a complete list. Changed rooms are published or retracted one by one (5.3.2). The request must have
 /// exclusive access.
-pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerResult {
+pub(crate) fn store_list(saved: Element, with: BookmarkListCallback) -> HandlerResult {
     with_bookmarks(move |account, request, node, items| {
-        let changes = changes(&list, &items);
+        account.mark_bookmarks_seen(request, &saved);
+        let nickname = account.default_nickname();
+        let unseen = items.iter().filter(|(room, _)| account.is_bookmark_unseen(request, room));
+        let list = list(Some(&saved), &unseen.cloned().collect::<Vec<_>>(), &nickname);
+        let changes = changes(&list, &items, &nickname);
         account.change_items(request, BOOKMARKS, node, &items, changes)?;
         let index = BookmarkIndex::new(&items);
         let others = list.children().filter(|child| index.item_id(*child).is_none());
@@ -249,14 +265,14 @@ pub(crate) fn store_list(list: Element, with: BookmarkListCallback) -> HandlerRe
 }
 
 /// The changes that a list makes: rooms with their payloads, and rooms that are missing in it.
-fn changes(list: &Element, items: &[Bookmark]) -> pep::publish::ItemChanges {
+fn changes(list: &Element, items: &[Bookmark], nickname: &DefaultNickname) -> pep::publish::ItemChanges {
     let mut changes = pep::publish::ItemChanges::new();
     let mut named = BTreeSet::new();
     let index = BookmarkIndex::new(items);
     for room in list.children() {
         let Some(id) = index.item_id(room) else { continue };
         let before = index.find(&id).and_then(|(_, item)| item.payload());
-        let new = to_native(room, before.as_ref());
+        let new = to_native(nickname.remove_from(room, before.as_ref()).root(), before.as_ref());
         let is_first = named.insert(id.clone());
         if is_first && before.as_ref() != Some(&new) {
             changes.push((id, Some(item::serialize_payload(new.root()))));
@@ -296,9 +312,9 @@ mod tests {
     #[test]
     fn returned_bookmark_list_changes_nothing() {
         let items = items(&[PLAY, ORCHARD, ("not valid@c.example", ORCHARD.1)]);
-        let list = list(None, &items);
+        let list = list(None, &items, &DefaultNickname::default());
         assert_eq!(list.children().count(), 3);
-        assert_eq!(changes(&list, &items), Vec::new());
+        assert_eq!(changes(&list, &items, &DefaultNickname::default()), Vec::new());
     }
 
     #[test]
@@ -309,7 +325,7 @@ mod tests {
             let changes_with = |other: &str| {
                 let list =
                     format!("<storage xmlns='{OLD}'><conference jid='{room}' name='T'/>{other}</storage>");
-                changes(&Element::parse(&list, "").unwrap(), &items)
+                changes(&Element::parse(&list, "").unwrap(), &items, &DefaultNickname::default())
             };
             let mut expected: pep::publish::ItemChanges =
                 vec![("Team@c.example".into(), Some(renamed.into()))];
@@ -329,6 +345,7 @@ mod tests {
         let got = changes(
             &list("<conference jid='play@c.example' name='Play'/><conference jid='new@c.example'/>"),
             &items,
+            &DefaultNickname::default(),
         );
         let play = "<conference xmlns='urn:xmpp:bookmarks:1' name='Play'><extensions><x xmlns='x'/></extensions></conference>";
         let new = "<conference xmlns='urn:xmpp:bookmarks:1'/>";

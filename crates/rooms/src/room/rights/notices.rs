@@ -76,7 +76,12 @@ impl Room {
             RoomAffiliation::None => "no longer a member of",
             RoomAffiliation::Outcast => "banned from",
         };
-        let text = format!("You are {state} the room {}.", self.jid);
+        // Chat apps get the text from their domain, so it must not have a name that any user can choose. An app without
+        // bookmarks needs the address.
+        let text = match self.assigned_name() {
+            Some(name) => format!("You are {state} the room “{name}” ({}).", self.jid),
+            None => format!("You are {state} the room {}.", self.jid),
+        };
         self.notice(user, &affiliation_element(user, affiliation), Some(&text))
     }
 

@@ -3,6 +3,7 @@
 mod everybody;
 mod identities;
 mod names;
+mod older_apps;
 pub(super) mod restricted;
 
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};

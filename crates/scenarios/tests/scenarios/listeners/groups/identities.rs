@@ -69,6 +69,7 @@ fn added_member_gets_a_notice_and_no_invitation() {
     };
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", true, &[ANNA]);
+    assert_eq!(notices(&mut scenario, ANNA), 1);
     for _ in 0..2 {
         sets(&mut scenario, "sales", true, &[ANNA, BERT]);
         assert_eq!([ANNA, BERT].map(|client| notices(&mut scenario, client)), [0, 1]);
