@@ -16,6 +16,7 @@ WHEEL_DOWN, WHEEL_PIXELS = 5, 50
 # This bus starts no programs by itself: a call that comes too early would start a second copy of the app.
 BUS = """<busconfig><type>session</type><listen>{address}</listen><policy context="default">
 <allow send_destination="*"/><allow receive_sender="*"/><allow own="*"/></policy></busconfig>"""
+QUIET = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
 GTK = {
     "GDK_BACKEND": "x11",
     "GDK_DISABLE": "gl,vulkan",
@@ -61,31 +62,43 @@ class Window:
         return [one for top in self.widgets for one in top.walk() if one.role == role and name in (None, one.name)]
 
 
-class Desktop:
+class Display:
+    """An X server for the programs of one home."""
+
     def __init__(self, home):
         self.home = home
-        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         reader, writer = os.pipe()
         # Each process has its own /tmp, so only the abstract socket is shared.
         screen = ["-screen", "0", f"{WIDTH}x{HEIGHT}x24", "-nolisten", "tcp", "-nolisten", "unix", "-noreset"]
-        home.start("Xvfb", "-displayfd", writer, *screen, pass_fds=[writer], **quiet)
+        home.start("Xvfb", "-displayfd", writer, *screen, pass_fds=[writer], **QUIET)
         os.close(writer)
         with os.fdopen(reader) as pipe:
-            display = int(pipe.readline())
+            home.environment["DISPLAY"] = f":{int(pipe.readline())}"
+
+    def xdotool(self, *words):
+        return self.home.run("xdotool", *words).stdout
+
+    def screenshot(self, path):
+        self.home.run("sh", "-c", "xwd -root -silent | xwdtopnm 2>/dev/null | pnmtopng >screen.png")
+        path.with_suffix(".png").write_bytes((self.home.path / "screen.png").read_bytes())
+
+
+class Desktop(Display):
+    def __init__(self, home):
+        super().__init__(home)
         bus = home.path / "bus"
         address = f"unix:path={bus}"
         home.environment |= GTK
         home.environment |= {
-            "DISPLAY": f":{display}",
             "DBUS_SESSION_BUS_ADDRESS": address,
             "AT_SPI_BUS_ADDRESS": address,
         }
         home.write(".config/gtk-4.0/settings.ini", "[Settings]\ngtk-enable-animations=0\ngtk-cursor-blink=0\n")
         home.start(
-            "dbus-daemon", "--nofork", f"--config-file={home.write('bus.conf', BUS.format(address=address))}", **quiet
+            "dbus-daemon", "--nofork", f"--config-file={home.write('bus.conf', BUS.format(address=address))}", **QUIET
         )
         until("the bus", bus.exists)
-        home.start("/usr/libexec/at-spi2-registryd", **quiet)
+        home.start("/usr/libexec/at-spi2-registryd", **QUIET)
         script = home.write("bus_client.py", Path(__file__).with_name("bus_client.py").read_text())
         self.client = home.start("python3", script, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         until("the registry of widgets", lambda: self.has_name("org.a11y.atspi.Registry"))
@@ -150,10 +163,3 @@ class Desktop:
         """Types ASCII into the widget that has the focus, and presses Return."""
         self.xdotool("type", "--delay", 2, "--", text)
         self.xdotool("key", "Return")
-
-    def xdotool(self, *words):
-        return self.home.run("xdotool", *words).stdout
-
-    def screenshot(self, path):
-        self.home.run("sh", "-c", "xwd -root -silent | xwdtopnm 2>/dev/null | pnmtopng >screen.png")
-        path.with_suffix(".png").write_bytes((self.home.path / "screen.png").read_bytes())

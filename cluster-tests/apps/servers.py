@@ -33,7 +33,7 @@ private_addresses = true
 listen = ["{address}:{web_port}"]
 public_url = "https://{web_address}:{web_port}"
 uploads = "../../uploads"
-chat = "{chat}"
+{chat}
 
 [admin]
 undo_delete_days = 30
@@ -90,6 +90,7 @@ class StentorProcess:
         self.command = [program, f"--config={folder}/stentor.toml"]
         folder.mkdir()
         ports = {"client_port": CLIENT_PORT, "server_port": SERVER_PORT, "web_port": WEB_PORT}
+        chat = f'chat = "{chat}"' if chat else ""
         settings = SETTINGS.format(domain=DOMAIN, address=address, web_address=ADDRESSES[0], chat=chat, **ports)
         (folder / "stentor.toml").write_text(settings + more)
 
@@ -115,8 +116,8 @@ class Stentor:
     domain = DOMAIN
     url = f"https://{ADDRESSES[0]}:{WEB_PORT}"
 
-    def __init__(self, program, folder, chat, is_cluster):
-        self.members = [StentorProcess(program, folder / "a", ADDRESSES[0], chat)] if not is_cluster else []
+    def __init__(self, program, folder, chat, is_cluster, settings=""):
+        self.members = [StentorProcess(program, folder / "a", ADDRESSES[0], chat, settings)] if not is_cluster else []
         if is_cluster:
             script = Path(__file__).resolve().parents[2] / "scripts/lib/postgres.sh"
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
@@ -128,7 +129,7 @@ class Stentor:
             init = [program, "cluster", "init", folder / "trust", *(f"--member={name}" for name in names)]
             subprocess.run(init, check=True, capture_output=True)
             for name, address in names.items():
-                more = MEMBER_SETTINGS.format(port=url.port, name=name, address=address)
+                more = settings + MEMBER_SETTINGS.format(port=url.port, name=name, address=address)
                 self.members.append(StentorProcess(program, folder / name, address, chat, more))
         for member in self.members:
             member.start()

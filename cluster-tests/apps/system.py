@@ -71,16 +71,17 @@ def rows(database, query, *values):
         raise
 
 
-def version(package):
-    query = ["dpkg-query", f"--root={SYSTEM.root}", "--show", "--showformat=${Version}", package]
+def version(package, system=SYSTEM):
+    query = ["dpkg-query", f"--root={system.root}", "--show", "--showformat=${Version}", package]
     return subprocess.check_output(query, text=True)
 
 
 class Home:
     """The folder of one program, and the environment of its processes. They run as `nobody`, and trust only one CA."""
 
-    def __init__(self, path, ca_file):
+    def __init__(self, path, ca_file, system=SYSTEM):
         self.path = path
+        self.system = system
         self.files = {
             "/etc/ssl/certs/ca-certificates.crt": path / "ca.pem",
             "/etc/resolv.conf": Path("/etc/resolv.conf"),
@@ -107,7 +108,7 @@ class Home:
         subprocess.run(["chown", "--recursive", "--silent", f"{nobody.pw_uid}:{nobody.pw_gid}", self.path])
 
     def command(self, words):
-        return SYSTEM.command(self.path, ["setpriv", "--pdeathsig", "KILL", "--", *map(str, words)], self.files)
+        return self.system.command(self.path, ["setpriv", "--pdeathsig", "KILL", "--", *map(str, words)], self.files)
 
     def start(self, *words, **options):
         """Starts a process that ends with this one, however that comes."""
