@@ -101,6 +101,24 @@ CORRECTIONS = [
         "docs/nodes.md", "`max_payload_size` | 196,608 | The maximum size of an item in bytes.",
         after=[r"<(configure|default)\b"],
         lines=[r'> field pubsub#max_payload_size > value > #: was "max", is "\d+"$']),
+    Correction(
+        "those with whom a group's room begins are told of it, since some apps have no bookmarks",
+        "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
+        after=[r'"group\.(create|change|change-many)".*"room": true'],
+        lines=[r': further \{.*"@from": "(team|club)@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
+               r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
+        holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
+    Correction(
+        "the notices of a group's room have the group's name",
+        "docs/groups.md", "`--name` sets the name that users see",
+        after=[r'"group\.(create|change)".*"name"'],
+        lines=[r'> body( > #)?: was "<sentence>", is "<sentence> text\d+"$']),
+    Correction(
+        "a contact that the server has added has an administrator's name, or else the current one of its profile",
+        "docs/accounts.md", "The user's contacts are notified of the change.",
+        after=[r'"user\.befriend"|"profile\.change".*"name"'],
+        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was (null|"\w+"), is "\w+"$',
+               r'> [\w/-]+: (further|missing) \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": ']),
 ]
 
 

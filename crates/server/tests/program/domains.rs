@@ -281,7 +281,8 @@ fn removal_erases_all_and_bounces_offline_messages() {
         );
     }
     send_chat(&mut bert, "away@a.example", "unread");
-    wait_for("it waits", || server.run_json(&["user", "show", "away@a.example"])["offline_messages"] == 1);
+    // The other message is the notice of the group's room.
+    wait_for("it waits", || server.run_json(&["user", "show", "away@a.example"])["offline_messages"] == 2);
     drop(bert);
     wait_for("he is away", || server.sessions() == 1);
 

@@ -230,7 +230,8 @@ fn groups_are_imported_and_exported() {
     assert_eq!(wait_for_members(&other, SALES), accounts);
     assert_eq!(export(&other), first);
     let bert = run_json(&other, &format!("user show {BERT}"));
-    assert_eq!([&bert["contacts"], &bert["offline_messages"]], [1, 0]);
+    // The first server's notice of the room has moved along, and the import has added none.
+    assert_eq!([&bert["contacts"], &bert["offline_messages"]], [1, 1]);
     // The imported room is the group's.
     run_json(&other, &format!("group remove {SALES} {BERT}"));
     wait_for_members(&other, SALES);

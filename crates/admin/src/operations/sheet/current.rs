@@ -199,13 +199,14 @@ async fn read_account(
         _ => None,
     };
     let is_deleted = disabled.as_ref().is_some_and(|disabled| disabled.deletion.is_some());
-    let Some(ProfileSummary { full_name, nickname, .. }) = ProfileSummary::read(results) else {
+    let Some(ProfileSummary { assigned_name, full_name, nickname, .. }) = ProfileSummary::read(results)
+    else {
         return Ok(None);
     };
     let has_own_nickname = full_name.is_some() && nickname.is_some() && nickname != full_name;
     let person = CurrentPerson {
         jid: jid.clone(),
-        name: full_name.or(nickname),
+        name: assigned_name.or(full_name).or(nickname),
         groups: BTreeSet::new(),
         state: PersonState::Account { disabled, has_own_nickname },
     };
