@@ -6,7 +6,6 @@
 use super::{CONTACTS_MAX, NewGroupMember};
 use crate::account_model::collection::{ACCOUNT, STATE};
 use crate::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord};
-use crate::protocol::groups::GroupMembership;
 use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
 use serde::{Deserialize, Serialize};
@@ -340,11 +339,6 @@ pub fn restriction_query() -> Vec<StoreQuery> {
 
 /// The ids of the restricted groups of which the account knows that it is a member.
 pub fn restricting_groups(query_result: &[QueryResult]) -> Vec<String> {
-    #[derive(Deserialize)]
-    struct Memberships {
-        groups: BTreeMap<String, GroupMembership>,
-    }
-    let [QueryResult::Record(Some(record))] = query_result else { return Vec::new() };
-    let Some(Memberships { groups }) = stored::decode(&record.value) else { return Vec::new() };
+    let groups = crate::account_model::known_groups(query_result);
     groups.into_iter().filter(|(_, group)| group.is_restricted).map(|(id, _)| id).collect()
 }
