@@ -73,6 +73,10 @@ class Release:
         self.kubelet.until(f"a cluster of {count}", lambda: self.is_cluster_of(count))
         return self.kubelet.pods()
 
+    def uninstall(self) -> None:
+        self.kubernetes.run("helm", "uninstall", "chat")
+        self.kubelet.until("the end of all members", lambda: not self.kubelet.pods())
+
     def keys(self):
         return self.kubernetes.get("secrets", f"{NAME}-cluster")["data"]
 
@@ -131,8 +135,54 @@ def wrong_values_are_refused(release):
         ("ports.link=0", "/ports/link"),
         ("settings.acme.directory=https://ca.example/", "needs certificates.secret"),
         ("hosts[0].settings.upload.file_bytes_max=9", "storage that all cluster members share"),
+        ("serviceAccount.annotations.role=chat", "needs serviceAccount.create"),
+        ("sidecars[0].name=proxy", "/sidecars/0"),
+        ("sidecars[0].name=proxy,sidecars[0].image=proxy,sidecars[0].restartPolicy=Never", "/sidecars/0/restartPolicy"),
+        ("sidecars[0].name=certificate,sidecars[0].image=proxy", "has a container named certificate"),
+        ("volumes[0].name=data", "has a volume named data"),
+        ("volumeMounts[0].name=keys", "/volumeMounts/0"),
     ]:
         assert named in release.helm("template", "--set", value, refused=True), value
+
+
+def database_urls_of_the_server_are_accepted(release: Release) -> None:
+    file = release.folder / "url/stentor.toml"
+    run(PROGRAM, "init", "--folder", file.parent, DOMAIN)
+    behind_proxy = {
+        "STENTOR__WEB__LISTEN": '["127.0.0.1:5443"]',
+        "STENTOR__WEB__PROXIES": '["127.0.0.1"]',
+        "STENTOR__WEB__PUBLIC_URL": f"https://{DOMAIN}",
+    }
+    for url in [
+        "postgresql://stentor@127.0.0.1:5432/stentor?sslmode=require",
+        "postgres://stentor@127.0.0.1/stentor?sslmode=verify-full&channel_binding=require",
+        "postgresql://stentor@server@127.0.0.1/stentor?sslmode=disable",
+        "postgresql://stentor%40server@[::1]:5432,127.0.0.1:5433/stentor?sslmode=require",
+        "postgresql://password@127.0.0.1/chat@work",
+        "mongodb://stentor@127.0.0.1:27017,127.0.0.1:27018/stentor?authSource=admin",
+        "mongodb://stentor@127.0.0.1/stentor?authSource=$external",
+    ]:
+        objects = release.accepted(release.helm("template", f"--set-literal=database.url={url}"))
+        store = tomllib.loads(objects["ConfigMap", NAME]["data"]["stentor.toml"])["store"]
+        assert store["url"] == url and url.startswith(store["engine"]), store
+        variables = {"STENTOR__STORE__ENGINE": store["engine"], "STENTOR__STORE__URL": url}
+        # This command checks the settings, and connects to no database.
+        run(PROGRAM, "--config", file, "proxy-config", "nginx", env=behind_proxy | variables)
+
+
+def database_urls_with_a_password_are_refused(release: Release) -> None:
+    for url, named in [
+        ("postgresql://stentor:secret@db/stentor?sslmode=require", "/database/url"),
+        ("postgresql://stentor@server:secret@db/stentor", "/database/url"),
+        ("postgresql://stentor:se@cret@db/stentor", "/database/url"),
+        ("postgresql://stentor:se/cret@db/stentor", "/database/url"),
+        ("postgresql://stentor:se?cr=et@db/stentor", "/database/url"),
+        ("postgresql://stentor@db/stentor?pass%77ord=secret", "/database/url"),
+        ("postgresql://stentor@db/stentor?password=secret", "set database.password"),
+        ("postgresql://stentor@db/stentor?sslmode=require&sslpassword=secret", "set database.password"),
+        ("mongodb://stentor@db/stentor?authSource=admin;tlsCertificateKeyFilePassword=secret", "set database.password"),
+    ]:
+        assert named in release.helm("template", f"--set-literal=database.url={url}", refused=True), url
 
 
 def values_of_the_manual_are_accepted(release):
@@ -179,6 +229,32 @@ def options_are_accepted(release):
     assert pod["terminationGracePeriodSeconds"] == 175 and pod["nodeSelector"] == {"a": "b"}, pod
     link = {"name": "STENTOR__CLUSTER__LINK", "value": f"[$(POD_IP)]:{release.values['ports']['link']}"}
     assert link in pod["containers"][0]["env"], pod
+
+
+def pods_have_a_service_account_only_if_asked(release: Release) -> None:
+    for values, created, used in [
+        ("serviceAccount.create=false", [], None),
+        # With --reuse-values, an older release has no such values at all.
+        ("serviceAccount=null,sidecars=null,volumes=null,volumeMounts=null", [], None),
+        ("serviceAccount.name=own", [], "own"),
+        ("serviceAccount.create=true", [NAME], NAME),
+        ("serviceAccount.create=true,serviceAccount.name=123a", ["123a"], "123a"),
+    ]:
+        objects = release.accepted(release.helm("template", "--set", values))
+        assert [name for kind, name in objects if kind == "ServiceAccount"] == created, values
+        pod = objects["StatefulSet", NAME]["spec"]["template"]["spec"]
+        assert pod.get("serviceAccountName") == used and pod["automountServiceAccountToken"] is False, values
+
+
+def sidecar_is_confined_unless_it_has_its_own_security_context(release: Release) -> None:
+    objects = release.accepted(release.helm(
+        "template", "--set=sidecars[0].name=confined,sidecars[0].image=a",
+        "--set=sidecars[1].name=own,sidecars[1].image=b,sidecars[1].securityContext.runAsUser=7",
+    ))
+    pod = objects["StatefulSet", NAME]["spec"]["template"]["spec"]
+    _, confined, own = pod["initContainers"]
+    assert confined["securityContext"] == pod["containers"][0]["securityContext"], confined
+    assert own["securityContext"] == {"runAsUser": 7}, own
 
 
 def admin_port_is_internal_and_off_until_named(release: Release) -> None:
@@ -319,8 +395,7 @@ def rendering_without_the_cluster_cannot_change_the_authority(release):
 
 
 def members_run_with_the_secrets_of_the_user(release):
-    release.kubernetes.run("helm", "uninstall", "chat")
-    release.kubelet.until("the end of all members", lambda: not release.kubelet.pods())
+    release.uninstall()
     own = release.folder / "own"
     run(PROGRAM, "cluster", "init", own / "cluster")
     run(PROGRAM, "init", "--folder", own, DOMAIN)
@@ -339,12 +414,57 @@ def members_run_with_the_secrets_of_the_user(release):
     assert json.loads(pods[0].exec("--json", "status"))["uploads"]
 
 
+def members_run_with_a_database_proxy_and_credentials_from_sidecars(release: Release) -> None:
+    release.uninstall()
+    database = urllib.parse.urlsplit(release.values["database"]["url"])
+    proxy_port, bucket_port = free_ports(2)
+    # The trial's kubelet replaces 0.0.0.0 with the pod's address, so each member has its own proxy.
+    release.values["database"]["url"] = f"postgresql://stentor@0.0.0.0:{proxy_port}/postgres?sslmode=disable"
+    proxy = {
+        "name": "proxy", "image": "socat",
+        "command": ["socat", f"TCP4-LISTEN:{proxy_port},bind=0.0.0.0,fork", f"TCP4:127.0.0.1:{database.port}"],
+        "startupProbe": {"exec": {"command": ["socat", "/dev/null", f"TCP4:0.0.0.0:{proxy_port}"]}},
+    }
+    mount = {"name": "s3", "mountPath": "/run/s3"}
+    write = "printf 'aws_access_key_id = a\\naws_secret_access_key = b\\n' >/run/s3/new"
+    refresher = {
+        "name": "refresher", "image": "sh", "volumeMounts": [mount],
+        "command": ["sh", "-ec", f"umask 027; {write}; mv /run/s3/new /run/s3/credentials; exec tail -f /dev/null"],
+        "startupProbe": {"exec": {"command": ["test", "-s", "/run/s3/credentials"]}},
+    }
+    release.values |= {
+        "serviceAccount": {"create": True, "annotations": {"example.org/role": "chat"}},
+        "sidecars": [proxy, refresher],
+        "volumes": [{"name": "s3", "emptyDir": {"medium": "Memory"}}],
+        "volumeMounts": [mount | {"readOnly": True}],
+    }
+    release.values["settings"].pop("components", None)
+    # A member starts while its bucket does not respond, but not without the credentials.
+    release.values["settings"]["s3"] = {
+        "bucket": "uploads", "endpoint": f"http://127.0.0.1:{bucket_port}", "credentials_file": "/run/s3/credentials",
+    }
+    release.helm("install", "--set=replicas=2")
+    pods = release.settle(2)
+    chat(*pods)
+    account = release.kubernetes.get("serviceaccounts", pods[0].spec["serviceAccountName"])
+    assert account["metadata"]["annotations"]["example.org/role"] == "chat", account
+    # A member leaves the cluster through its proxy.
+    release.helm("upgrade", "--set=replicas=1")
+    [pod] = release.settle(1)
+    chat(pod, pod)
+    release.uninstall()
+
+
 with Trial() as trial:
     release = Release(trial)
     for check in [
         wrong_values_are_refused,
+        database_urls_of_the_server_are_accepted,
+        database_urls_with_a_password_are_refused,
         values_of_the_manual_are_accepted,
         options_are_accepted,
+        pods_have_a_service_account_only_if_asked,
+        sidecar_is_confined_unless_it_has_its_own_security_context,
         admin_port_is_internal_and_off_until_named,
         public_url_follows_the_service,
         stored_certificates_need_no_files,
@@ -357,5 +477,6 @@ with Trial() as trial:
         upgrade_replaces_one_by_one_and_keeps_the_authority,
         rendering_without_the_cluster_cannot_change_the_authority,
         members_run_with_the_secrets_of_the_user,
+        members_run_with_a_database_proxy_and_credentials_from_sidecars,
     ]:
         trial.step(check, release)

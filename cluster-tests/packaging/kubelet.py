@@ -4,7 +4,7 @@ There is no image, user or network of a pod. So two things are rewritten: the pa
 the trial, and 0.0.0.0, which becomes the pod's address on loopback.
 
 If STENTOR_IMAGE names a folder with the files of the image, commands run in there instead, as the pod's user and with
-real mounts.
+real mounts. Sidecars are always programs of this machine.
 """
 
 import base64
@@ -13,13 +13,18 @@ import os
 import random
 import re
 import shlex
+import subprocess
 import time
 from pathlib import Path
 
 from control_plane import PODS
-from trial import PROGRAM, opener, run, wait_for
+from trial import DEADLINE, PROGRAM, opener, run, wait_for
 
 IMAGE = os.environ.get("STENTOR_IMAGE")
+
+
+def is_sidecar(container: dict) -> bool:
+    return container.get("restartPolicy") == "Always"
 
 
 class Pod:
@@ -31,10 +36,22 @@ class Pod:
         self.is_ready, self.deleted_at, self.is_signalled = False, None, False
         for volume in self.spec["volumes"]:
             self.mount(kubernetes, volume)
-        # Init containers run again after a restart of the node, with the files of the first time.
-        for container in self.spec["initContainers"] * 2:
-            run(*self.command(container), env=self.environment(container))
+        self.sidecars = []
+        for container in self.spec["initContainers"]:
+            if is_sidecar(container):
+                self.start_sidecar(trial, container)
+                continue
+            # Init containers run again after a restart of the node, with the files of the first time.
+            for _ in range(2):
+                run(*self.command(container), env=self.environment(container))
         self.process = trial.start(self.name, *self.command(self.container), env=self.environment(self.container))
+
+    def start_sidecar(self, trial, container: dict) -> None:
+        """Returns once its startup probe has passed."""
+        command = [self.moved(word, container) for word in container["command"]]
+        probe = [self.moved(word, container) for word in container["startupProbe"]["exec"]["command"]]
+        self.sidecars.append(trial.start(f"{self.name}-{container['name']}", *command))
+        wait_for(container["name"], lambda: subprocess.run(probe, capture_output=True, check=False).returncode == 0)
 
     def mount(self, kubernetes, volume):
         """As in a real volume, files are links into a hidden folder."""
@@ -60,7 +77,7 @@ class Pod:
             folder.chmod(0o2775)
 
     def moved(self, text, container):
-        mounts = [] if IMAGE else container["volumeMounts"]
+        mounts = [] if IMAGE and not is_sidecar(container) else container.get("volumeMounts", [])
         places = {mount["mountPath"]: str(self.folder / mount["name"]) for mount in mounts}
         places["0.0.0.0"] = self.address
         return re.sub("|".join(map(re.escape, places)), lambda found: places[found[0]], text)
@@ -108,7 +125,7 @@ class Pod:
         return True
 
     def stop(self):
-        """One step of a graceful stop. True once the process has ended."""
+        """One step of a graceful stop. True once the process has ended, and after it the sidecars."""
         self.deleted_at = self.deleted_at or time.monotonic()
         waited = time.monotonic() - self.deleted_at
         assert waited < self.spec["terminationGracePeriodSeconds"], f"{self.name} would be killed"
@@ -116,7 +133,12 @@ class Pod:
             self.process.terminate()
             self.is_signalled = True
         assert self.process.poll() in (None, 0), f"{self.name} has failed while it stopped"
-        return self.process.returncode == 0
+        if self.process.returncode is None:
+            return False
+        for sidecar in reversed(self.sidecars):
+            sidecar.terminate()
+            sidecar.wait(DEADLINE)
+        return True
 
 
 class Kubelet:

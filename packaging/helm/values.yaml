@@ -32,7 +32,8 @@ certificates:
 
 # The database that the cluster members share. The chart does not install one.
 database:
-  # Required: postgresql://USER@HOST:PORT/DATABASE or mongodb://..., without a password.
+  # Required: postgresql://USER@HOST:PORT/DATABASE or mongodb://..., without a password. It may have the parameters that
+  # `store.url` accepts, such as ?sslmode=require or ?authSource=admin.
   url: ""
   # The user's password: { name: SECRET, key: KEY }.
   password: {}
@@ -62,6 +63,26 @@ secretFiles: {}
 
 # Further environment variables of the pods, as in a container's `env`.
 env: []
+
+# The pods' ServiceAccount, to which a cloud binds its roles. Its token is not mounted: a sidecar that needs one gets it from a
+# projected volume in `volumes`.
+serviceAccount:
+  # Whether the chart creates it.
+  create: false
+  # By default, the StatefulSet's name if the chart creates it, and otherwise the namespace's default account.
+  name: ""
+  # Only with `create`.
+  annotations: {}
+
+# Further containers of each pod, such as a database proxy. They start before the server and stop after it. Give each a
+# startupProbe, or the server does not wait until it works. One without a securityContext gets that of the server's container.
+sidecars: []
+
+# Further volumes of each pod, as in a pod's `volumes`.
+volumes: []
+
+# Further mounts of the server's container, as in a container's `volumeMounts`. They cannot be inside /etc/stentor.
+volumeMounts: []
 
 # The ports of each pod. 0 disables a port, except for the last three.
 ports:

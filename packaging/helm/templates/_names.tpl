@@ -16,6 +16,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
+{{/* The pods' ServiceAccount. Empty for the namespace's default. */}}
+{{- define "stentor.serviceAccount" -}}
+{{- with .Values.serviceAccount -}}
+{{- .name | default (ternary (include "stentor.name" $) "" (not (empty .create))) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The Secret with the cluster's authority and gossip keys. */}}
 {{- define "stentor.clusterSecret" -}}
 {{- .Values.cluster.existingSecret | default (print (include "stentor.name" .) "-cluster") -}}

@@ -28,6 +28,9 @@
   {{- $_ := set $web "public_url" (printf "https://%s:%d" $domain $webPort | trimSuffix ":443") -}}
 {{- end -}}
 
+{{- if contains "password=" (lower .Values.database.url) -}}
+  {{- fail "database.url has a password, which would be in a ConfigMap: remove it, and set database.password" -}}
+{{- end -}}
 {{- $store := dict "engine" (ternary "mongodb" "postgres" (hasPrefix "mongodb" .Values.database.url)) "url" .Values.database.url -}}
 {{- if .Values.database.password }}{{ $_ := set $store "password_file" "database.password" }}{{ end -}}
 {{- if .Values.database.authority }}{{ $_ := set $store "authority" "database.crt" }}{{ end -}}

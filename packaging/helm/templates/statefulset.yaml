@@ -26,6 +26,9 @@ spec:
         kubectl.kubernetes.io/default-container: stentor
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
+      {{- with include "stentor.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       # After the delay: 60 seconds to move the accounts, `drain_seconds` for the clients, 10 to leave, and 5 to spare.
@@ -69,6 +72,15 @@ spec:
           volumeMounts:
             - { name: authority, mountPath: /run/authority, readOnly: true }
             - { name: member, mountPath: /run/member }
+        {{- /* An init container that restarts is a sidecar: it starts before the server, and is stopped once that has ended. */}}
+        {{- range .Values.sidecars }}
+        {{- if has .name (list "certificate" "stentor") }}
+        {{- fail (print "sidecars: the chart has a container named " .name ", so choose another name") }}
+        {{- end }}
+        {{- $sidecar := set (deepCopy .) "restartPolicy" "Always" }}
+        {{- if not .securityContext }}{{ $_ := set $sidecar "securityContext" $confined }}{{ end }}
+        {{- toYaml (list $sidecar) | nindent 8 }}
+        {{- end }}
       containers:
         - name: stentor
           image: {{ include "stentor.image" . }}
@@ -120,6 +132,7 @@ spec:
             {{- if .Values.uploads.existingClaim }}
             - { name: uploads, mountPath: /srv/uploads }
             {{- end }}
+            {{- with .Values.volumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: settings
           projected:
@@ -162,4 +175,10 @@ spec:
         {{- with .Values.uploads.existingClaim }}
         - name: uploads
           persistentVolumeClaim: { claimName: {{ quote . }} }
+        {{- end }}
+        {{- range .Values.volumes }}
+        {{- if has .name (list "settings" "authority" "member" "data" "uploads") }}
+        {{- fail (print "volumes: the chart has a volume named " .name ", so choose another name") }}
+        {{- end }}
+        {{- toYaml (list .) | nindent 8 }}
         {{- end }}
