@@ -4,7 +4,8 @@
 #     docker build --tag stentor .
 #     docker run --detach --name stentor --env STENTOR_DOMAIN=example.org --publish 5222:5222 --publish 5223:5223 \
 #         --publish 5269:5269 --publish 5270:5270 --publish 5443:5443 --volume stentor:/var/lib/stentor \
-#         --volume stentor-backups:/var/backups/stentor stentor
+#         --volume stentor-backups:/var/backups/stentor --log-driver json-file --log-opt max-size=10m \
+#         --log-opt max-file=5 stentor
 #     docker exec --interactive --tty stentor stentor user create juliet@example.org
 
 FROM rust:1.95-bookworm AS build

@@ -8,6 +8,8 @@ services:
   server:
     build: .
     image: stentor
+    # Build the image if it is missing. Otherwise Compose first looks for that name in a public registry.
+    pull_policy: never
     environment:
       STENTOR_DOMAIN: example.org
       # A new container makes nightly backups. For one from 0.3.0 or earlier, remove the # from this line.
@@ -30,6 +32,10 @@ services:
     volumes: ["stentor:/var/lib/stentor", "backups:/var/backups/stentor", "coturn:/srv/coturn"]
     restart: unless-stopped
     stop_grace_period: 30s
+    # By default, Docker never shortens a log.
+    logging: &logging
+      driver: json-file
+      options: { max-size: 10m, max-file: "5" }
 
   # The STUN and TURN server for calls. docs/calls.md lists its ports.
   coturn:
@@ -44,6 +50,7 @@ services:
     depends_on:
       server: { condition: service_healthy }
     restart: unless-stopped
+    logging: *logging
 
 # Without IPv6 in the network, all IPv6 clients seem to come from one address, and share its limits.
 # If the host's kernel has no IPv6, delete this section.

@@ -1,7 +1,7 @@
-"""image.py RUNNER PLACE STORIES: follows docs/container.md with Docker Compose, through Podman's socket.
+"""image.py ENGINE PLACE STORIES: follows docs/container.md with Docker Compose, on an engine that it starts.
 
-scripts/test.d/image runs it in a network of its own. The shell command RUNNER starts Podman, which has the
-images `old` and `new`. The folders of these names in PLACE have their sources.
+scripts/test.d/image runs it in a network of its own. ENGINE is docker, podman or rootless-podman. Podman has the images
+`old` and `new`, and Docker loads them from PLACE/images.tar. The folders of these names in PLACE have their sources.
 """
 
 import json
@@ -9,15 +9,17 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
 
 from trial import DEADLINE, ROOT, Trial, run, wait_for
 
-RUNNER, PLACE, STORIES = sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])
-HAS_ROOT = RUNNER != "as_user"
-SOCKET = PLACE / ("root" if HAS_ROOT else "home") / "podman.socket"
+ENGINE, PLACE, STORIES = sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])
+IS_DOCKER, HAS_ROOT = ENGINE == "docker", ENGINE != "rootless-podman"
+SOCKET = PLACE / ("root" if HAS_ROOT else "home") / f"{ENGINE}.socket"
+CLIENT = ["docker", f"--host=unix://{SOCKET}"] if IS_DOCKER else ["podman", f"--url=unix://{SOCKET}"]
 DOMAIN, PASSWORD = "example.org", "wherefore art thou"
 LOCAL = "127.0.0.1:5222"
 ADDRESSES = {"192.0.2.10": "192.0.2.10:5222", "2001:db8::10": "[2001:db8::10]:5222"}
@@ -33,8 +35,8 @@ def shell(command: str, given: str = "", refused: bool = False) -> str:
     return run(*in_bash(command), given=given, refused=refused)
 
 
-def podman(*arguments: str) -> str:
-    return run("podman", f"--url=unix://{SOCKET}", *arguments)
+def engine(*arguments: str) -> str:
+    return run(*CLIENT, *arguments)
 
 
 def stentor(arguments: str, given: str = "") -> str:
@@ -48,9 +50,49 @@ def wait_for_success(command: str) -> None:
     wait_for(command, succeeds)
 
 
+def start_podman(trial: Trial) -> None:
+    runner = "command" if HAS_ROOT else "as_user"
+    trial.start("podman", "bash", "-c", f"cd / && {runner} podman system service --time=0 unix://{SOCKET}")
+    wait_for("Podman's socket", SOCKET.exists)
+
+
+def remove_cgroups(name: str) -> None:
+    run("find", "/sys/fs/cgroup", "-depth", "-type", "d", "-path", f"*/{name}*", "-delete")
+
+
+def start_docker(trial: Trial) -> None:
+    """Starts Docker with its own folders and socket, and a registry from which `build --pull` gets the base image."""
+    cgroup = f"{trial.folder.name}-containers"
+    settings = {
+        "hosts": [f"unix://{SOCKET}"],
+        "data-root": str(PLACE / "docker"),
+        # With a relative path, the containers stay below the trial's cgroups, and within their limits.
+        "cgroup-parent": cgroup,
+        "exec-opts": ["native.cgroupdriver=cgroupfs"],
+    }
+    [advice] = re.findall(r"until you set (.*) in `/etc/docker/daemon.json`", PAGE)
+    for setting in re.findall(r"`(.*?)`", advice):
+        settings |= json.loads(f"{{{setting}}}")
+    (trial.folder / "daemon.json").write_text(json.dumps(settings))
+    trial.callback(remove_cgroups, cgroup)
+    # SIGTERM lets it stop its containers, and unmount their files.
+    trial.start("dockerd", "dockerd", f"--config-file={trial.folder}/daemon.json", ending=signal.SIGTERM)
+    registry = {"version": "0.1", "storage": {"inmemory": {}}, "http": {"addr": "127.0.0.1:80"}}
+    (trial.folder / "registry.yml").write_text(json.dumps(registry))
+    trial.start("registry", "docker-registry", "serve", trial.folder / "registry.yml")
+    wait_for_success(shlex.join([*CLIENT, "info"]))
+    print("Docker", engine("version", "--format={{.Server.Version}}").strip(), flush=True)
+    engine("load", "--quiet", f"--input={PLACE}/images.tar")
+    wait_for_success(shlex.join([*CLIENT, "push", "localhost/new"]))
+
+
 def wait_until_healthy(container: str = "clone-server-1") -> None:
-    """Runs the container's health check, for which Podman would need systemd's timers."""
-    wait_for_success(f"podman --url=unix://{SOCKET} healthcheck run {container}")
+    """Runs the container's health check. Podman would need systemd's timers for that, and Docker half a minute."""
+    if IS_DOCKER:
+        _, *check = json.loads(engine("inspect", container))[0]["Config"]["Healthcheck"]["Test"]
+        wait_for_success(shlex.join([*CLIENT, "exec", container, *check]))
+    else:
+        wait_for_success(shlex.join([*CLIENT, "healthcheck", "run", container]))
 
 
 def start() -> None:
@@ -75,12 +117,13 @@ def check_out(version: str) -> None:
     """Gives the clone a version's compose files. Its Dockerfile names the finished image, for lack of a network."""
     for file in ["compose.yaml", "compose.cluster.yaml"]:
         shutil.copy(PLACE / version / file, file)
-    Path("Dockerfile").write_text(f"FROM containers-storage:localhost/{version}\n")
+    transport = "" if IS_DOCKER else "containers-storage:"
+    Path("Dockerfile").write_text(f"FROM {transport}localhost/{version}\n")
 
 
 def remove_all(file: str = "compose.yaml") -> None:
     shell(f"docker compose --file {file} down --volumes")
-    podman("rmi", "stentor")
+    engine("rmi", "stentor")
 
 
 def uncomment(pattern: str) -> None:
@@ -174,6 +217,15 @@ def old_container_makes_backups_once_asked() -> None:
     remove_all()
 
 
+def image_is_built_once_and_never_pulled() -> None:
+    check_out("new")
+    first = shell("docker compose create 2>&1")
+    assert "Building" in first and "Pulling" not in first, first
+    second = shell("docker compose create 2>&1")
+    assert "Building" not in second, second
+    remove_all()
+
+
 def new_container_makes_a_backup_and_has_no_console() -> None:
     check_out("new")
     follow("Build with little memory")
@@ -182,6 +234,21 @@ def new_container_makes_a_backup_and_has_no_console() -> None:
     assert wait_for("the first backup", backups)[0]["is_scheduled"]
     assert "the console is off" in shell("docker compose exec server stentor console", refused=True)
     create_accounts()
+
+
+def compose_shows_a_healthy_container() -> None:
+    wait_for("a passed health check", lambda: "(healthy)" in shell("docker compose ps"))
+
+
+def log_keeps_its_end_within_the_limit_of_the_page() -> None:
+    [limit] = re.findall(r"the last (\d+) MB", PAGE)
+    flood = f"yes $(printf %01000d 0) | head -c {int(limit) + 20}M; echo; echo the end"
+    shell(f"docker compose run --detach --name flood --entrypoint sh server -c {shlex.quote(flood)}")
+    assert engine("wait", "flood").strip() == "0"
+    log = engine("logs", "flood")
+    assert len(log) <= int(limit) * 2**20, len(log)
+    assert log.splitlines()[-1] == "the end", log[-100:]
+    engine("rm", "flood")
 
 
 def clients_chat_over_ipv4_and_ipv6(trial: Trial) -> None:
@@ -224,7 +291,7 @@ def offered_lines_open_each_port_of_the_image() -> None:
     # The browser of the tests resolves no names.
     variables = {"STENTOR__WEB__PUBLIC_URL": "https://127.0.0.1:5443"}
     Path("compose.override.yaml").write_text(json.dumps({"services": {"server": {"environment": variables}}}))
-    exposed = json.loads(podman("image", "inspect", "localhost/new"))[0]["Config"]["ExposedPorts"]
+    exposed = json.loads(engine("image", "inspect", "localhost/new"))[0]["Config"]["ExposedPorts"]
     assert {f"{port['target']}/tcp" for port in services("compose.yaml")["server"]["ports"]} == set(exposed)
     start()
 
@@ -243,14 +310,20 @@ with Trial() as trial:
         run("ip", "address", "add", address, "dev", "lo")
     (trial.folder / "clone").mkdir()
     os.chdir(trial.folder / "clone")
-    # Podman has only the classic builder.
+    # Podman has only the classic builder, and BuildKit would need the plugin buildx.
     os.environ.update(DOCKER_HOST=f"unix://{SOCKET}", DOCKER_CONFIG=str(trial.folder), DOCKER_BUILDKIT="0")
-    trial.start("podman", "bash", "-c", f"cd / && {RUNNER} podman system service --time=0 unix://{SOCKET}")
-    wait_for("Podman's socket", SOCKET.exists)
+    if IS_DOCKER:
+        start_docker(trial)
+    else:
+        start_podman(trial)
     trial.step(cluster_builds_once_and_survives_a_member, trial)
     trial.step(upgrade_keeps_messages_and_settings, trial)
     trial.step(old_container_makes_backups_once_asked)
+    trial.step(image_is_built_once_and_never_pulled)
     trial.step(new_container_makes_a_backup_and_has_no_console)
+    trial.step(log_keeps_its_end_within_the_limit_of_the_page)
+    if IS_DOCKER:
+        trial.step(compose_shows_a_healthy_container)
     trial.step(clients_chat_over_ipv4_and_ipv6, trial)
     trial.step(backup_outlives_the_container_and_is_restored, trial)
     trial.step(copy_is_restored_on_a_new_machine, trial)
