@@ -209,6 +209,11 @@ pub trait StoreReader: Send {
         Arc::default()
     }
 
+    /// The record of the failures of the engine's connections.
+    fn outage(&self) -> Arc<crate::OutageLogger> {
+        Arc::default()
+    }
+
     /// The format level of the store.
     fn format(&self) -> Arc<dyn StoreFormat>;
 

@@ -9,6 +9,9 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest time between any two warnings. The database may serve one connection while it fails another.
 const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
+/// How long a wait for a free connection is reported. A connection that still waits records that sooner.
+const SHORTAGE_TTL: Duration = Duration::from_secs(15);
+
 /// The outage that the connections of one store share.
 #[derive(Default)]
 pub struct OutageLogger(Mutex<OutageState>);
@@ -28,6 +31,7 @@ impl OutageLogger {
 
     /// Like [`Self::record_failure`], for a database that responds, but has no free connection.
     pub(crate) fn record_shortage(&self, error: &dyn Display, since: Instant) {
+        self.0.lock().shortage = Some((Instant::now(), error.to_string()));
         let lasted = self.0.lock().fail(since, Instant::now());
         if let Some(seconds) = lasted.map(|time| time.as_secs()) {
             tracing::warn!(
@@ -35,6 +39,11 @@ impl OutageLogger {
                 "waiting for a free connection to the database; change a setting in the reason field"
             );
         }
+    }
+
+    /// Why a connection waits, if one has just found none free.
+    pub(crate) fn shortage(&self) -> Option<String> {
+        self.0.lock().shortage.clone().filter(|(at, _)| at.elapsed() < SHORTAGE_TTL).map(|(_, reason)| reason)
     }
 
     /// Records that a failing connection has received a response again.
@@ -54,6 +63,8 @@ struct OutageState {
     warned: Option<Instant>,
     /// True if the current outage was logged.
     is_logged: bool,
+    /// When a connection last found none free, and the error.
+    shortage: Option<(Instant, String)>,
 }
 
 impl OutageState {

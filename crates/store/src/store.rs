@@ -232,6 +232,7 @@ struct StoreInner {
     active_level: AtomicU16,
     readers: ReaderPools,
     statements: Arc<AtomicU64>,
+    outage: Arc<crate::OutageLogger>,
     format: Arc<dyn StoreFormat>,
     /// Wakes the sweeper.
     erasures: Arc<BoundedQueue<()>>,
@@ -322,6 +323,7 @@ impl Store {
             active_level: AtomicU16::new(FormatLevel::PREVIOUS.number()),
             readers,
             statements,
+            outage: backend.reader().outage(),
             format: backend.reader().format(),
             erasures: Arc::clone(&erasures),
             arbiters: notifier,
@@ -470,6 +472,11 @@ impl Store {
     /// The number of statements that were sent to the database, for reads and commits. Zero without a database.
     pub fn statements(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
+    }
+
+    /// Why a read or a write waits for a free connection to the database, if one does.
+    pub fn connection_shortage(&self) -> Option<String> {
+        self.inner.outage.shortage()
     }
 
     /// Why the engine accepts no more writes, if it has failed: a commit failed, or it panicked. The store must then

@@ -19,6 +19,7 @@ pub(super) const HEALTH_CHECKS: &[HealthCheck<AdminContext>] = &[
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(certificate_files(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(disks(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(uploads(context)) },
+    HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(connections(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(damage(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(settings(context)) },
     HealthCheck { scope: HealthScope::Process, run: |context| Box::pin(load(context)) },
@@ -79,6 +80,12 @@ async fn uploads(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let Some(files) = &context.files else { return Ok(Vec::new()) };
     let alert = |reason| AlertSubject::Disk.warning(format!("The last upload has failed: {reason}."));
     Ok(Vec::from_iter(files.recent_failure().await?.map(alert)))
+}
+
+async fn connections(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
+    let alert =
+        |reason| AlertSubject::Database.urgent(format!("The server waits for a free connection: {reason}."));
+    Ok(Vec::from_iter(context.administration.store().connection_shortage().map(alert)))
 }
 
 const RESTART_ADVICE: &str = "Restart the server to apply the changed settings";

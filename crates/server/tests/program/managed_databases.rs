@@ -5,8 +5,9 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
 
+use stentor_testkit::checked::wait_for;
 use stentor_testkit::database::{MEMBER, SCRIPT, TestDatabase};
-use stentor_testkit::program::{ServerProcess, run};
+use stentor_testkit::program::{ServerProcess, run, stentor};
 
 use crate::postgres::{on, with_certificates};
 
@@ -31,11 +32,22 @@ impl Pooler {
         Self { script, url: url.trim().to_owned(), _sockets: sockets }
     }
 
-    /// Takes a connection of the pool, until its input is closed.
-    fn occupy(&self) -> Child {
+    /// Asks for a connection of the pool, and keeps it until its input is closed.
+    fn request(&self) -> Child {
         let mut psql = Command::new("psql");
         psql.args([&self.url, "-XAt", "-c", "SELECT 1", "-f", "-"]);
-        let mut psql = psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
+    }
+
+    fn has_waiting_client(&self) -> bool {
+        let console = self.url.replace("6432/postgres", "6432/pgbouncer");
+        let clients = Command::new("psql").args([&console, "-XAtc", "SHOW CLIENTS"]).output().unwrap();
+        String::from_utf8_lossy(&clients.stdout).contains("|waiting|")
+    }
+
+    /// Like [`Self::request`], and waits until it has one.
+    fn occupy(&self) -> Child {
+        let mut psql = self.request();
         BufReader::new(psql.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
         psql
     }
@@ -73,12 +85,12 @@ fn check_measures_the_mode_and_the_size_of_a_pool() {
 
 #[test]
 #[ignore = "needs PostgreSQL, PgBouncer"]
-fn member_joins_only_when_it_has_its_connections() {
+fn member_says_that_it_waits_for_a_connection_and_keeps_its_lease() {
     let postgres = TestDatabase::postgres();
-    let pooler = Pooler::start(&postgres, "session", 6);
-    let others: Vec<_> = (0..3).map(|_| pooler.occupy()).collect();
+    let pooler = Pooler::start(&postgres, "session", 15);
+    let others: Vec<_> = (0..12).map(|_| pooler.occupy()).collect();
     let folder = with_certificates();
-    let settings = [MEMBER, &[(URL, &pooler.url)]].concat();
+    let settings = [MEMBER, &[(URL, &pooler.url), ("STENTOR__STORE__READERS", "4")]].concat();
     let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], &settings));
     let waiting = "waiting for a free connection to the database; change a setting in the reason field";
     let log = format!("{:?}", server.events_until(waiting));
@@ -92,6 +104,19 @@ fn member_joins_only_when_it_has_its_connections() {
             .status
             .success()
     );
+
+    // One of these has to wait, so the pool is full. A backup needs a connection of its own.
+    let occupied: Vec<_> = (0..15).map(|_| pooler.request()).collect();
+    wait_for("the pool is full", || pooler.has_waiting_client());
+    let mut backup = stentor(folder.path(), &["backup", "kept"]).stdout(Stdio::null()).spawn().unwrap();
+    server.wait_for(waiting);
+    let status = String::from_utf8(run(folder.path(), &["status"]).stdout).unwrap();
+    assert!(status.contains("waits for a free connection") && !status.contains("lease, so"), "{status}");
+    for mut other in occupied {
+        other.kill().unwrap();
+        other.wait().unwrap();
+    }
+    assert!(backup.wait().unwrap().success());
     assert!(run(folder.path(), &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
 }

@@ -156,7 +156,7 @@ pub(super) struct PostgresContext {
     /// True if a connection has succeeded before. Then a refusal may be temporary.
     pub(super) has_connected: AtomicBool,
     pub(super) primary: PrimaryTracker,
-    pub(super) outage: OutageLogger,
+    pub(super) outage: Arc<OutageLogger>,
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
     pub(super) lanes: u16,
@@ -224,7 +224,7 @@ impl PostgresContext {
             is_store: true,
             has_connected: AtomicBool::new(false),
             primary: PrimaryTracker::default(),
-            outage: OutageLogger::default(),
+            outage: Arc::default(),
             tls: MakeRustlsConnect::new(tls),
             schema: config.schema.clone(),
             lanes: config.lanes.clamp(1, LANES_MAX),

@@ -78,6 +78,10 @@ impl StoreReader for PostgresReader {
         Arc::clone(&self.target.statements)
     }
 
+    fn outage(&self) -> Arc<crate::OutageLogger> {
+        Arc::clone(&self.target.outage)
+    }
+
     fn format(&self) -> Arc<dyn StoreFormat> {
         Arc::new(PostgresFormat(Arc::clone(&self.target)))
     }
