@@ -191,7 +191,7 @@ pub enum LocalCommand {
     /// Test a script, and show the scripts' statistics
     #[command(subcommand)]
     Script(ScriptCommand),
-    /// Check the store for damage
+    /// Check the store for damage, upgrade it, or copy the uploads to a bucket
     #[command(subcommand)]
     Store(StoreCommand),
     /// Print the configuration of a reverse proxy for the public HTTP port

@@ -109,7 +109,7 @@ impl S3Refusal {
         let status = self.status.to_string();
         let parts = [&*status, &self.code, self.message.trim_end_matches('.')];
         let why = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", ");
-        let endpoint = bucket.endpoint.clone();
+        let endpoint = bucket.origin();
         if self.is_temporary() {
             return BucketError::Unavailable { endpoint, why };
         }

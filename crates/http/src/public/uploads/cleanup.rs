@@ -11,6 +11,7 @@ use futures_util::StreamExt as _;
 use stentor_files::unix_time;
 use tokio::sync::mpsc;
 
+use super::storage::UploadStorage as _;
 use super::usage::FullScanResult;
 use super::{UploadError, UploadManager, UploadQuota, UploadedFile, expiry_index};
 use crate::limits::REFRESH_INTERVAL;
@@ -196,6 +197,19 @@ impl UploadManager {
         removed.is_ok()
     }
 
+    /// Otherwise another copy of the former folder into the bucket would bring the file back.
+    async fn remove_former_copy(&self, file: &UploadedFile) {
+        let Some(former) = &self.former_folder else { return };
+        if matches!(former.describe(&file.name).await, Ok(Some(_)))
+            && let Err(error) = former.remove(file).await
+        {
+            tracing::warn!(
+                target: LOG_TARGET, name = file.name, %error,
+                "could not remove a file from the former folder of uploads; delete that folder"
+            );
+        }
+    }
+
     /// Deletes a file and logs the deletion. Returns true if the storage keeps it as an old version.
     pub(super) async fn try_remove(
         &self,
@@ -204,6 +218,7 @@ impl UploadManager {
     ) -> Result<bool, UploadError> {
         let UploadedFile { account, name, bytes, .. } = file;
         let is_version_kept = self.storage.remove(file).await?;
+        self.remove_former_copy(file).await;
         if !account.is_empty() {
             self.remove_file_name(file).await;
             self.record_usage(bytes.cast_signed().saturating_neg());

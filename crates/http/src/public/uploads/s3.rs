@@ -298,7 +298,7 @@ impl S3Client {
     }
 
     fn unavailable(&self, why: impl ToString) -> BucketError {
-        BucketError::Unavailable { endpoint: self.bucket.borrow().endpoint.clone(), why: why.to_string() }
+        BucketError::Unavailable { endpoint: self.bucket.borrow().origin(), why: why.to_string() }
     }
 }
 

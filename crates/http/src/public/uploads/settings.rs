@@ -17,7 +17,7 @@ use crate::LocalFuture;
 pub struct UploadSettings {
     /// Where the files are kept.
     pub location: UploadLocation,
-    /// With a bucket: the folder that had the files before. It need not exist. Only an erasure uses it.
+    /// With a bucket: the folder that had the files before. It need not exist. Deletions reach it too.
     pub former_folder: Option<PathBuf>,
     /// The key that signs upload slots.
     pub key: UploadSigningKey,

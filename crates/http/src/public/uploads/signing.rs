@@ -59,6 +59,14 @@ pub(super) struct SignedRequest {
 }
 
 impl S3Bucket {
+    /// The address to which requests go, without a path.
+    pub(super) fn origin(&self) -> String {
+        match self.is_virtual_host {
+            true => self.endpoint.replacen("://", &format!("://{}.", self.name), 1),
+            false => self.endpoint.clone(),
+        }
+    }
+
     /// Signs a request for an object, or for the bucket itself if `object` is empty. The object's name needs no escape
     /// in a path. `parameters` are sorted by name.
     pub(super) fn sign(
@@ -69,24 +77,23 @@ impl S3Bucket {
         has_body: bool,
         now: Duration,
     ) -> SignedRequest {
-        let (scheme, server) = self.endpoint.split_once("://").unwrap_or(("https", &self.endpoint));
-        let (host, path) = match self.is_virtual_host {
-            true => (format!("{}.{server}", self.name), format!("/{object}")),
-            false => (server.to_owned(), format!("/{}/{object}", self.name)),
-        };
+        let origin = self.origin();
+        let host = origin.split_once("://").map_or(&*origin, |(_, host)| host);
+        let path =
+            if self.is_virtual_host { format!("/{object}") } else { format!("/{}/{object}", self.name) };
         let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", percent_encode(value)));
         let query = parameters.collect::<Vec<_>>().join("&");
         let body = if has_body { UNSIGNED.to_owned() } else { HEXLOWER.encode(&Sha256::digest(b"")) };
         let time = time(now);
         let mut headers = vec![
-            ("host", host.clone()),
+            ("host", host.to_owned()),
             ("x-amz-content-sha256", body.clone()),
             ("x-amz-date", time.clone()),
         ];
         headers.extend(self.key.token.as_ref().map(|token| ("x-amz-security-token", token.to_string())));
         headers.push(("authorization", self.authorization(&[method, &path, &query], &headers, &body, &time)));
         let separator = if query.is_empty() { "" } else { "?" };
-        SignedRequest { url: format!("{scheme}://{host}{path}{separator}{query}"), headers }
+        SignedRequest { url: format!("{origin}{path}{separator}{query}"), headers }
     }
 
     /// The header `Authorization` of a request with this method, path and query. `headers` are sorted by name.

@@ -94,4 +94,8 @@ fn moved_files_can_be_deleted() {
         }
     });
     assert!(!web.has(&unowned));
+
+    System::new().block_on(files.delete(sent.clone(), None, None)).unwrap();
+    copy_to_bucket(folder.path().to_owned(), bucket.clone()).unwrap();
+    assert!(!web.has(&sent) && web.has(&adopted));
 }
