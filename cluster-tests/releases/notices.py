@@ -212,3 +212,11 @@ backlog_bytes_max = 65_536
     for kind in [*kinds, "webhook.test"]:
         record_events(tour, requests, kind)
     dropped_events(tour)
+
+
+def play_group(session: Session) -> None:
+    tour = Tour(session, "")
+    tour.server.add_accounts("romeo")
+    romeo = Person(tour.server, "romeo")
+    tour.do("group.create", group=at("staff"), name="Staff", room=True, members=[at("romeo")])
+    expect(tour, "a group's room", romeo, "“Staff”", is_alone=False)

@@ -45,6 +45,7 @@ TOURS = {
     "warnings": result_warnings.play,
     "bucket": result_warnings.play_bucket,
     "notices": notices.play,
+    "group notices": notices.play_group,
     "alerts": alerts.play_single,
     "cluster": alerts.play_cluster,
     "slow database": alerts.play_slow_database,
