@@ -44,6 +44,12 @@ def was_never_delivered(match: re.Match[str], results: list[Any]) -> bool:
 
 CORRECTIONS = [
     Correction(
+        "a ban is known as one, also without a reason",
+        "docs/spreadsheet.md", "the preview warns about those that were banned or disabled with a reason",
+        after=[r'"user\.ban"'],
+        lines=[r'data > #: was "(?P<same>.*)\}\}", is "(?P=same),\\"cause\\":\\"banned\\"\}\}"$',
+               r"> user\.enable-many > result > (output|body) > warnings: further "]),
+    Correction(
         "a disabling without a reason keeps the earlier reason",
         "docs/spreadsheet.md", "the preview warns about those that were banned or disabled with a reason",
         after=[r'"user\.(disable|disable-many|ban)".*"reason"', r'"(user\.(disable|disable-many|ban)|sheet\.import)"'],
@@ -90,7 +96,8 @@ CORRECTIONS = [
         "docs/api.md", "It also appears as `id` or `last_id` in lists",
         after=[r'"chat\.list"', r'"chat\.read".*"last_id"'],
         lines=[r"> chat\.read > result > (status: was 404, is 200|body: lacks (error|kind): )",
-               r"> chat\.read > result > (exit code: was 1, is 0|errors: missing .*not-found|output: further )"]),
+               r"> chat\.read > result > (exit code: was 1, is 0|errors: missing .*not-found|output: further )",
+               r'> audit > result > .*entries > (error: was "<sentence>", is null|outcome: was "failed", is "done")$']),
     Correction(
         "a repeated node.subscribe does not send the last item again",
         "docs/nodes.md", "`on_sub` sends it to each new subscriber.",
@@ -105,7 +112,8 @@ CORRECTIONS = [
         "those with whom a group's room begins are told of it, since some apps have no bookmarks",
         "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
         after=[r'"group\.(create|change|change-many)".*"room": true'],
-        lines=[r': further \{.*"@from": "(team|club)@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
+        lines=[r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
+               r'> group\.[\w-]+ > events: further .*"body": "<sentence>[^"]*", "from": "\w+@rooms\.',
                r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
         holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
     Correction(
