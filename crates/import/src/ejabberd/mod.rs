@@ -2,6 +2,7 @@
 //! `accounts.rs`, `rooms.rs`, `nodes.rs` and `groups.rs`.
 
 mod accounts;
+mod compressed;
 mod dump;
 mod groups;
 mod nodes;

@@ -1,6 +1,7 @@
 //! The database, in both schemas: the newer one has the column `server_host`, the older one serves a single domain.
 
 use super::accounts::{self, OTHER_RULE};
+use super::compressed::decompress;
 use super::nodes::NodeImporter;
 use super::rooms;
 use crate::collector::ImportCollector;
@@ -222,12 +223,18 @@ fn archived(owner: &TransferOwner, row: SqlRow<'_>, collector: &ImportCollector<
     // The name is a localpart for an account, and a whole address for a room.
     let name = row.get("username");
     let position = row.get("timestamp").parse().unwrap_or(0);
-    if !row.get("xml").starts_with('<') {
-        return collector
-            .report_omitted(name, "archived messages: they are in the binary form of compress_xml");
-    }
-    let message = accounts::archived(position, row.get("xml").to_owned());
-    match name.contains('@') {
+    let is_room = name.contains('@');
+    let xml = match row.get("xml") {
+        xml if xml.starts_with('<') => Some(xml.to_owned()),
+        compressed if is_room => decompress(compressed, name, row.get("peer")),
+        compressed => decompress(compressed, &owner.to_string(), row.get("peer")),
+    };
+    let Some(xml) = xml else {
+        let kind = if is_room { "messages in rooms" } else { "archived messages" };
+        return collector.report_omitted(name, &format!("{kind}: its compressed XML cannot be read"));
+    };
+    let message = accounts::archived(position, xml);
+    match is_room {
         true => rooms::message(name, [row.get("bare_peer"), row.get("nick")], position, message, collector),
         false => collector.add_at(owner, position, TransferRecord::Message(message)),
     }

@@ -1,6 +1,7 @@
 //! The parsers, and the readers of each source. `scripts/test.d/migration` reads the data of the real servers.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
+mod compressed;
 mod fuzz;
 mod parsers;
 mod peers;

@@ -26,7 +26,7 @@ pub(crate) fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 /// Reads an SQLite file that is filled by `statements` and placed next to `files`.
-fn pieces_in_sql(
+pub(crate) fn pieces_in_sql(
     statements: &str,
     files: &[(&str, &str)],
 ) -> Result<(Vec<(String, Value)>, MigrationReport), MigrationError> {
@@ -78,7 +78,7 @@ pub(crate) fn for_plans(
 }
 
 /// Returns the records of `owner` that have this kind.
-fn pieces_by_kind(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
+pub(crate) fn pieces_by_kind(all: &[(String, Value)], owner: &str, kind: &str) -> Vec<Value> {
     all.iter().filter(|(name, _)| name == owner).filter_map(|(_, piece)| piece.get(kind).cloned()).collect()
 }
 
