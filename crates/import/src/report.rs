@@ -6,6 +6,26 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_transfer::{TransferOwner, TransferRecord};
 
+/// The kinds of data that people miss at once. A reason for leaving out an item of such a kind begins with the kind.
+const MAIN_KINDS: &[&str] = &[
+    "passwords",
+    "contacts",
+    "blocked addresses",
+    "vCards",
+    "bookmarks",
+    "OMEMO keys",
+    "push registrations",
+    "archived messages",
+    "waiting messages",
+    "rooms",
+    "members and bans of rooms",
+    "subscribers of rooms",
+    "messages in rooms",
+    "groups",
+    "items of nodes",
+    "files",
+];
+
 /// The data that an import or an export has transferred, changed or left out.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct MigrationReport {
@@ -53,6 +73,14 @@ impl MigrationReport {
         let MigrationFinding { count, names } = &self.damaged;
         let reason = format!("{count}. Repair or remove them before the import:\n{}", names.join("\n"));
         if *count == 0 { Ok(()) } else { Err(MigrationError::unreadable("damaged files", reason)) }
+    }
+
+    /// The kinds of which items are left out, and none is transferred.
+    pub fn missing_kinds(&self) -> impl Iterator<Item = &'static str> {
+        let is_left_out = |kind: &str| {
+            self.left_out.keys().any(|reason| reason.split_once(": ").is_some_and(|(of, _)| of == kind))
+        };
+        MAIN_KINDS.iter().copied().filter(move |kind| !self.counts.contains_key(kind) && is_left_out(kind))
     }
 
     /// Sorts the names of each finding, which several threads have noted.

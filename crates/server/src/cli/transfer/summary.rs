@@ -56,7 +56,16 @@ impl TransferSummary {
                 .chain(lines.into_iter().map(|line| format!("  {line}")))
                 .collect::<Vec<_>>()
         };
-        sections.into_iter().filter(|(_, lines)| !lines.is_empty()).flat_map(section).collect()
+        let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+        sections.flat_map(section).chain(self.missing_kinds_line()).collect()
+    }
+
+    /// The last line, if a whole kind of data is left out. The findings may have left the screen by then.
+    fn missing_kinds_line(&self) -> Option<String> {
+        let kinds: Vec<_> = self.report.missing_kinds().map(for_people).collect();
+        let kinds = kinds.join(", no ");
+        (!kinds.is_empty())
+            .then(|| format!("This run transfers no {kinds}. The section \"Left out\" says why."))
     }
 }
 
@@ -120,6 +129,19 @@ mod tests {
         summary.report.record_omitted("juliet@example.org", "vCards: its XML is invalid");
         let text = summary.lines("Imported:").join("\n");
         assert!(text.contains("If you do not need them") && !text.contains(CHANGED_ADVICE), "{text}");
+    }
+
+    #[test]
+    fn last_line_names_the_kinds_that_are_left_out_completely() {
+        let mut summary = TransferSummary { notes: vec!["a note".to_owned()], ..TransferSummary::default() };
+        summary.report.count("vCards", 1);
+        summary.report.record_omitted("juliet@example.org", "vCards: its XML is invalid");
+        assert_eq!(summary.lines("Imported:").last().unwrap(), "  a note");
+        for kind in ["archived messages", "waiting messages"] {
+            summary.report.record_omitted("juliet@example.org", &format!("{kind}: its XML is invalid"));
+        }
+        let last = summary.lines("Imported:").pop().unwrap();
+        assert!(last.starts_with("This run transfers no archived messages, no offline messages. "), "{last}");
     }
 
     #[test]
