@@ -26,6 +26,8 @@ pub(crate) enum RoomFact<'a> {
     RulesChanged,
     /// The affiliations of an earlier import are about to be deleted.
     ImportDiscarded,
+    /// An import has appended the messages after this one.
+    MessagesImported { after: LogId },
     /// A moderator has kicked this person.
     Kicked(&'a BareJid),
     /// An operator has banned this person from the server.

@@ -91,6 +91,8 @@ pub struct Room {
     lifecycle: RoomLifecycle,
     /// Set if the room was imported, or is being imported.
     imported: Option<Box<stentor_entity_core::transfer::ImportState>>,
+    /// While a batch of an import adds messages: the last message before them.
+    imported_after: Option<LogId>,
     /// Set once a backend has submitted a stanza with an idempotency key.
     receipts: Option<Box<stentor_entity_core::submission::RecentReceipts>>,
     expiry: ArchiveExpiry,
@@ -154,6 +156,7 @@ impl Entity for Room {
             hosts: Arc::clone(hosts),
             lifecycle: RoomLifecycle::Vacant,
             imported: None,
+            imported_after: None,
             receipts: None,
             expiry: ArchiveExpiry::default(),
             created_at: 0,

@@ -1,5 +1,6 @@
 //! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
 
+mod ejabberd;
 mod reports;
 mod second_run;
 

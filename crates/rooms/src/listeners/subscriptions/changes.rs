@@ -84,14 +84,21 @@ impl RoomMucSubView<'_> {
         if subscriber.nick == nick || before.is_some_and(|before| before != subscriber.nick) {
             return;
         }
+        let can_update = self.can_update_subscription(user);
+        self.transition(user, |delivery| delivery.rename(nick));
+        if can_update {
+            self.send_subscription(user, None, ChangeNotice::None);
+        }
+    }
+
+    /// True if a subscriber's account may be sent its subscription again, with a change.
+    pub(super) fn can_update_subscription(&self, user: &BareJid) -> bool {
+        let Some(subscriber) = self.members().subscriber(user) else { return false };
         // The account of an unchecked subscriber must not learn where the log ends.
         let is_sent = self.members().delivery(user).is_on();
         // A subscription that the account has not accepted yet would be accepted without its actor.
         let is_accepted = !self.delivery().is_unconfirmed(subscriber.sent);
-        self.transition(user, |delivery| delivery.rename(nick));
-        if is_sent && is_accepted {
-            self.send_subscription(user, None, ChangeNotice::None);
-        }
+        is_sent && is_accepted
     }
 
     /// Sends a subscription to its account. If somebody else has asked for it, the account may decline it.

@@ -126,6 +126,7 @@ impl RoomListener for RoomMucSub {
             RoomFact::ImportDiscarded => room.unsubscribe_all(ChangeNotice::None),
             RoomFact::TakenOver => room.unsubscribe_all(ChangeNotice::Transient),
             _ if !room.members().has_subscribers() => {}
+            RoomFact::MessagesImported { after } => room.skip_imported_messages(after),
             RoomFact::DetailsChanged => room.send_details(),
             RoomFact::Renamed { user, before, nick } => room.rename_subscriber(user, before, nick),
             RoomFact::Rejected { id, message, error } => room.on_rejected(id, message, error),

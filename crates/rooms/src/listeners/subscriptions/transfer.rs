@@ -3,7 +3,8 @@
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
 use crate::room::SubscriberRecord;
-use stentor_engine::StoredRecord;
+use stentor_engine::{LogId, StoredRecord};
+use stentor_entity_core::protocol::subscriptions::SubscriptionGap;
 use stentor_entity_core::room_model::SUBSCRIBER_PREFIX;
 use stentor_entity_core::stanza::mucsub;
 use stentor_entity_core::state::stored;
@@ -36,6 +37,25 @@ impl RoomMucSubView<'_> {
         let nodes = mucsub::nodes_by_name(nodes.iter().map(String::as_str));
         self.store_subscriber(&user, address.resource().to_owned(), nodes);
         Ok(())
+    }
+
+    /// Makes the messages after `after` a gap in each subscription, because the old server has delivered them. That is
+    /// part of the write that stores them, so neither a crash nor a new message comes between.
+    pub(super) fn skip_imported_messages(&mut self, after: LogId) {
+        let last = self.last_message();
+        for user in self.members().subscribed() {
+            let Some(sent) = self.members().subscriber(&user).map(|subscriber| subscriber.sent) else {
+                continue;
+            };
+            if !self.can_update_subscription(&user) {
+                continue;
+            }
+            let Some(mut subscription) = self.subscription_since(last, &user) else { continue };
+            subscription.gaps.push(SubscriptionGap { after: after.0, last: last.0, is_pause: true });
+            self.post_subscription(&user, &subscription, None, ChangeNotice::None);
+            // The next batch must not take this message for a subscription that the account has yet to accept.
+            self.record_sent(&user, sent);
+        }
     }
 
     /// Sends the imported subscriptions to their accounts, now that the room's log is complete.

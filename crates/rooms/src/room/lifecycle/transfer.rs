@@ -79,7 +79,12 @@ impl Importer for Room {
         Ok(())
     }
 
-    fn end_batch(&mut self, _: Now, effects: &mut Effects) {
+    fn end_batch(&mut self, now: Now, effects: &mut Effects) {
+        if let Some(after) = self.imported_after.take()
+            && self.lifecycle.exists()
+        {
+            self.emit_fact(now, RoomFact::MessagesImported { after }, effects);
+        }
         self.put_config(effects);
         self.delivery.record_unsettled(effects);
         if self.delivery.is_idle() {
@@ -189,6 +194,7 @@ impl Room {
         let mut entry = LogEntry::new(Now { unix: at, ..now }, EntryDirection::Groupchat(author), stanza);
         entry.is_archived = message.is_archived && archive != ArchiveRetention::Off;
         self.make_ids(now, effects);
+        self.imported_after.get_or_insert(self.last_message);
         self.append_imported(entry, message, effects);
         if message.is_author_hidden {
             self.mark_non_anonymous(effects);
