@@ -143,6 +143,8 @@ pub(crate) enum AccountFact<'a> {
     EventEmitted(&'a EventDraft<'a>),
     /// A second run of an import replaces all nodes, the private storage and the vCard. They have these records.
     NodesReplaced(&'a [(String, String)]),
+    /// A second run of an import has found that the old server has delivered these entries of the log.
+    DeliveredByOldServer(&'a [u64]),
     /// A batch of an import has no further records.
     ImportBatchEnd,
     /// An event was handled. With `is_reattaching`, sessions of the previous user may still attach.

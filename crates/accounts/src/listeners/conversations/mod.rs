@@ -82,6 +82,7 @@ impl AccountListener for ConversationListener {
             AccountFact::PresenceReceived(presence) => view.take_up_on_join(presence),
             // A list that began later would not know the rooms that are not loaded with the account.
             AccountFact::SubscriptionsOverflow => view.start_list(),
+            AccountFact::DeliveredByOldServer(entries) => view.mark_imported_as_read(entries.to_vec()),
             _ => {}
         }
         view.track_reading(fact);

@@ -4,8 +4,11 @@
 
 use super::ConversationView;
 use super::records::{BY_ADDRESS, ChatRecord};
+use super::refresh::{BATCH_SIZE, log_rows};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{Collection, QueryResult, StoreQuery, StoredRecord};
+use std::collections::BTreeMap;
+use stentor_engine::{Collection, LogId, QueryResult, StoreQuery, StoredRecord};
+use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::conversations::ChatFolder;
 use stentor_entity_core::state::stored;
 use stentor_entity_core::transfer::{ExportStage, ImportResult, invalid_address};
@@ -82,6 +85,32 @@ impl ConversationView<'_> {
             self.record_change(with.into());
         }
         Ok(())
+    }
+
+    /// Marks these entries as read, as all imported history is. They were offline messages when they were imported.
+    pub(super) fn mark_imported_as_read(&mut self, mut entries: Vec<u64>) {
+        entries.sort_unstable();
+        let later = entries.split_off(entries.len().min(BATCH_SIZE as usize));
+        let query = |id: &u64| StoreQuery::LogAfter { after: LogId(id.saturating_sub(1)), limit: 1 };
+        let is_reading = self.query(entries.iter().map(query).collect(), move |view, results| {
+            let rows = results.into_iter().flat_map(|result| log_rows(Some(result)));
+            let found = rows
+                .filter(|row| entries.contains(&row.id.0))
+                .filter_map(|row| LogEntry::from_row(&row).ok());
+            let newest: BTreeMap<_, _> = found
+                .filter(|entry| entry.is_archived)
+                .filter_map(|entry| Some((view.chat_of(&entry)?, entry.alias?)))
+                .collect();
+            for (chat, alias) in newest {
+                view.record_chat_marker(chat, &alias);
+            }
+            if !later.is_empty() {
+                view.mark_imported_as_read(later);
+            }
+        });
+        if !is_reading {
+            self.out.limit_reached("The account is busy, so an imported chat may stay unread in the list.");
+        }
     }
 
     /// Moves imported properties into the record of their chat, which has just been counted.

@@ -1,6 +1,6 @@
 //! The import of an account's messages. An archived one is settled at once, so it is neither sent nor delivered again.
 
-use crate::user::User;
+use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, LogId, Now};
 use stentor_entity_core::ArchiveRetention;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, TargetResources};
@@ -58,6 +58,9 @@ impl User {
         }
         self.settle_acknowledged();
         self.write_settled(now, effects);
+        if !entries.is_empty() {
+            self.emit(now, AccountFact::DeliveredByOldServer(entries), effects);
+        }
     }
 
     /// Requeues an archived message for delivery. The old server had sent it to a client, which never acknowledged it.

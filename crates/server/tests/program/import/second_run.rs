@@ -477,3 +477,21 @@ fn room_with_a_post_outlasts_its_source() {
     assert_eq!(names(&run(&server, "import", &[], &source), "left_out", "used here"), &json!([HALL]));
     assert!(server.run_json(&["room", "history", HALL]).to_string().contains("written here"));
 }
+
+#[test]
+fn offline_message_that_the_old_server_has_delivered_is_not_unread() {
+    let server = CheckedServer::start(&[]);
+    let import = |offline: &[usize]| {
+        let files = [
+            ("example%2eorg/accounts/juliet.dat", password(PASSWORD)),
+            ("example%2eorg/archive/juliet.list", archive(1..=300)),
+            ("example%2eorg/offline/juliet.list", lines(offline.iter().copied().map(offline_item))),
+        ];
+        run(&server, "import", &[], &folder_with(&server, &files));
+    };
+    let unread = || server.run_json(&["chat", "list", "juliet@example.org"])[0]["unread"].clone();
+    import(&Vec::from_iter(11..=300));
+    assert_eq!(unread(), 290);
+    import(&[300]);
+    wait_for("the read messages", || unread() == 1);
+}
