@@ -27,6 +27,14 @@ use stentor_xml::{Element, ElementBuilder, ElementRef};
 /// The private element by which ejabberd marks a banned account.
 const BANNED: &str = "jabber:ejabberd:banned";
 
+/// The start of the key of a note that lasts until all sources are read.
+pub(crate) const LASTING: &str = "lasting ";
+
+/// The key of the note with the hash of the photo in an account's vCard.
+pub(crate) fn photo_note(owner: &TransferOwner) -> String {
+    format!("{LASTING}photo {owner}")
+}
+
 pub(crate) struct ImportCollector<'a> {
     pub spool: ImportSpool,
     pub report: RefCell<MigrationReport>,
@@ -291,6 +299,7 @@ impl<'a> ImportCollector<'a> {
                 continue;
             };
             let hash = data_encoding::HEXLOWER.encode(&Sha1::digest(&picture));
+            self.remember(&photo_note(owner), &hash)?;
             let kind = child.child("TYPE", VCARD).map_or_else(|| "image/png".to_owned(), ElementRef::text);
             let info = ElementBuilder::new("metadata", AVATAR_METADATA).open("info", AVATAR_METADATA);
             let info = info.attr("bytes", picture.len().to_string()).attr("id", &hash).attr("type", kind);
@@ -324,14 +333,16 @@ impl<'a> ImportCollector<'a> {
         Ok(())
     }
 
-    /// Calls `take` with each deferred value and its key. Then forgets these, and all notes.
+    /// Calls `take` with each deferred value and its key. Then forgets these, and the notes that are not [`LASTING`].
     pub(crate) fn for_each_deferred<T: DeserializeOwned>(&self, take: impl Fn(&str, T) -> Result) -> Result {
         let mut statement = self.spool.database.prepare("SELECT key, json FROM later")?;
         for row in statement.query_map([], |row| <(String, String)>::try_from(row))? {
             let (key, json) = row?;
             serde_json::from_str(&json).map_or(Ok(()), |value| take(&key, value))?;
         }
-        Ok(self.spool.database.execute_batch("DELETE FROM later; DELETE FROM notes")?)
+        Ok(self.spool.database.execute_batch(&format!(
+            "DELETE FROM later; DELETE FROM notes WHERE key NOT GLOB '{LASTING}*'"
+        ))?)
     }
 
     /// Calls `take` with the address of each account so far.
@@ -382,7 +393,11 @@ impl<'a> ImportCollector<'a> {
                     ""
                 }
                 // With default settings, everybody could read it.
-                TransferOwner::Room(_) | TransferOwner::Node { .. } if !has(&settings)? => {
+                TransferOwner::Room(_) if !has(&settings)? => {
+                    "the messages of a room that is temporary, or was deleted. To keep a temporary room, make it \
+                     persistent on the old server"
+                }
+                TransferOwner::Node { .. } if !has(&settings)? => {
                     "the messages or items of a room or node that does not exist any more"
                 }
                 _ => "",

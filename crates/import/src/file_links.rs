@@ -3,7 +3,7 @@
 use stentor_transfer::TransferRecord;
 use stentor_xml::Element;
 
-use crate::collector::ImportCollector;
+use crate::collector::{ImportCollector, LASTING};
 use crate::error::Result;
 use crate::limits::{LINK_ORIGIN_BYTES_MAX, LINK_ORIGINS_MAX};
 use crate::xml::CLIENT;
@@ -15,14 +15,14 @@ const OOB: &str = "jabber:x:oob";
 pub(crate) fn observe(record: &TransferRecord, collector: &ImportCollector<'_>) -> Result {
     let origin = match record {
         TransferRecord::File { slot, .. } => {
-            collector.remember(&format!("file {slot}"), &true)?;
-            collector.remembered::<String>(&format!("link {slot}"))?
+            collector.remember(&format!("{LASTING}file {slot}"), &true)?;
+            collector.remembered::<String>(&format!("{LASTING}link {slot}"))?
         }
         TransferRecord::Message(message) => {
             let url = attached_url(&message.xml);
             let Some((origin, slot)) = url.as_deref().and_then(origin_and_slot) else { return Ok(()) };
-            collector.remember(&format!("link {slot}"), &origin)?;
-            collector.remembered::<bool>(&format!("file {slot}"))?.map(|_| origin.to_owned())
+            collector.remember(&format!("{LASTING}link {slot}"), &origin)?;
+            collector.remembered::<bool>(&format!("{LASTING}file {slot}"))?.map(|_| origin.to_owned())
         }
         _ => None,
     };

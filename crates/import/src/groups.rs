@@ -1,7 +1,7 @@
 //! Shared groups of other servers. Groups whose members see each other are imported as groups. Where people see others
 //! in another way, they become ordinary contacts.
 
-use crate::collector::ImportCollector;
+use crate::collector::{ImportCollector, LASTING};
 use crate::error::Result;
 use crate::limits::{GROUP_CONTACTS_MAX, GROUP_MEMBERS_MAX, GROUP_NAME_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +26,11 @@ pub(crate) struct SharedGroup {
     pub has_everybody: bool,
     /// The members, each with its name. It stops growing once it exceeds the limit.
     members: BTreeMap<String, Option<String>>,
+}
+
+/// The key of the note with an account's name, for members whom their group gives none.
+pub(crate) fn name_note(jid: &str) -> String {
+    format!("{LASTING}name {jid}")
 }
 
 fn domain_of(jid: &str) -> &str {
@@ -189,10 +194,11 @@ impl GroupImporter<'_> {
                 .report_omitted(key, &format!("{what}: a group has more than {GROUP_CONTACTS_MAX} members"));
         }
         self.collector.report_changed(key, &format!("{what} become ordinary contacts"));
-        for member in group.members.keys().filter(|member| self.accounts.contains(*member)) {
-            for (other, name) in
-                displayed.members.iter().filter(|(other, _)| *other != member && is_selected(member, other))
-            {
+        for (other, given_name) in &displayed.members {
+            let own_name = self.collector.remembered::<String>(&name_note(other))?;
+            let name = given_name.clone().or(own_name.filter(|name| is_valid_name(name)));
+            let members = group.members.keys().filter(|member| self.accounts.contains(*member));
+            for member in members.filter(|member| *member != other && is_selected(member, other)) {
                 let name = name.clone();
                 let groups = vec![displayed.label.clone()];
                 let contact = TransferContact { name, groups, ..TransferContact::new(other, "both") };

@@ -106,6 +106,7 @@ pub fn read(
         collector.stable_before = SystemTime::now().checked_sub(STABLE_FILE_AGE);
     }
     let mut has_files = false;
+    let mut is_ejabberd = false;
     let mut origin = BTreeSet::new();
     for source in sources {
         let before = collector.spool.added();
@@ -130,7 +131,11 @@ pub fn read(
         }
         origin.insert(source_format.origin(&path.unwrap_or_default()));
         has_files |= matches!(source_format, SourceFormat::ProsodyFolder | SourceFormat::ProsodySql);
+        is_ejabberd |= matches!(source_format, SourceFormat::EjabberdDump | SourceFormat::EjabberdSql);
         collector.report.borrow_mut().sources.push(format!("{source_name}: {}", source_format.description()));
+    }
+    if is_ejabberd {
+        ejabberd::keep_photos_public(&collector)?;
     }
     if !has_files && let Some(folder) = options.uploads.as_deref() {
         if prosody::is_data_folder(folder)? {

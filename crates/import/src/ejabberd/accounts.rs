@@ -4,8 +4,10 @@ use super::terms::values;
 use crate::collector::ImportCollector;
 use crate::erlang::ErlangTerm;
 use crate::error::Result;
-use crate::xml;
+use crate::groups::name_note;
+use crate::xml::{self, VCARD};
 use stentor_transfer::{TransferContact, TransferMessage, TransferOwner, TransferRecord};
+use stentor_xml::{Element, ElementRef};
 
 /// The reason for a rule of a privacy list that is no block.
 pub(crate) const OTHER_RULE: &str = "rules of privacy lists that do not block an address completely";
@@ -49,6 +51,18 @@ pub(super) fn contact(
         return Ok(());
     }
     collector.add(owner, TransferRecord::Contact(contact))
+}
+
+/// Imports a vCard. It has the name by which the members of shared groups know the account.
+pub(super) fn card(owner: &TransferOwner, xml: String, collector: &ImportCollector<'_>) -> Result {
+    if let Ok(card) = Element::parse(&xml, VCARD) {
+        let mut names =
+            ["NICKNAME", "FN"].into_iter().filter_map(|field| card.child(field, VCARD)).map(ElementRef::text);
+        if let Some(name) = names.find(|name| !name.is_empty()) {
+            collector.remember(&name_note(&owner.to_string()), &name)?;
+        }
+    }
+    collector.add(owner, TransferRecord::Card(xml))
 }
 
 /// The preferences for the archive. The lists have addresses as tuples.

@@ -136,7 +136,7 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
         }
         "privacy" => read_privacy(owner, row, collector),
         "private_storage" => with_xml("xml", &|xml| collector.add(owner, TransferRecord::Private(xml))),
-        "vcard" => with_xml("vcard", &|xml| collector.add(owner, TransferRecord::Card(xml))),
+        "vcard" => with_xml("vcard", &|xml| accounts::card(owner, xml, collector)),
         "push_session" => {
             let service = address(row.get("service"));
             let options = to_xml(row.get("xml"));

@@ -6,6 +6,7 @@ mod compressed;
 mod dump;
 mod groups;
 mod nodes;
+mod photos;
 mod rooms;
 mod sql;
 mod terms;
@@ -13,5 +14,6 @@ mod uploads;
 
 pub(crate) use accounts::OTHER_RULE;
 pub(crate) use dump::read_dump;
+pub(crate) use photos::keep_photos_public;
 pub(crate) use sql::read_database;
 pub(crate) use uploads::read_uploads;

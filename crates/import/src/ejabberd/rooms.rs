@@ -40,15 +40,22 @@ const OTHER_OPTIONS: &[&str] = &[
     "subscribers",
     "vcard",
 ];
-/// The options whose loss needs no line in the report: ejabberd's own state, and details of features that are
-/// reported by `allow_voice_requests`, `captcha_protected` or `hats_users`.
-const IGNORED_OPTIONS: &[&str] =
-    &["captcha_whitelist", "enable_hats", "hibernation_time", "vcard_xupdate", "voice_request_min_interval"];
+/// The options whose loss needs no line in the report: ejabberd's own state, details of features that are
+/// reported by `allow_voice_requests`, `captcha_protected` or `hats_users`, and `allow_subscription`, which is off by
+/// default, and gives nobody a message that an occupant would not get.
+const IGNORED_OPTIONS: &[&str] = &[
+    "allow_subscription",
+    "captcha_whitelist",
+    "enable_hats",
+    "hibernation_time",
+    "salt",
+    "vcard_xupdate",
+    "voice_request_min_interval",
+];
 /// Options that do not exist here, each with the value for which a room loses nothing.
 const FIXED_OPTIONS: &[(&str, &str)] = &[
     ("allow_private_messages_from_visitors", "anyone"),
     ("allow_query_users", "true"),
-    ("allow_subscription", "true"),
     ("allow_visitor_nickchange", "true"),
     ("allow_visitor_status", "true"),
     ("allow_voice_requests", "true"),

@@ -198,7 +198,7 @@ fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportC
             collector.remember(&format!("list {}", row.get("id")), &(owner, is_default))
         }
         "private_storage" => collector.add(owner, TransferRecord::Private(text("data"))),
-        "vcard" => collector.add(owner, TransferRecord::Card(text("vcard"))),
+        "vcard" => accounts::card(owner, text("vcard"), collector),
         "push_session" => {
             let options = Some(text("xml")).filter(|xml| !xml.is_empty());
             collector.add(

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod compressed;
+mod ejabberd_profiles;
 mod fuzz;
 mod parsers;
 mod peers;

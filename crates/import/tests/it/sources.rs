@@ -8,7 +8,7 @@ use stentor_import::{
 };
 
 /// Writes `files` to a temporary folder and reads `source` in it. Returns each record as JSON, with its owner.
-fn pieces(
+pub(crate) fn pieces(
     files: &[(&str, &str)],
     source: &str,
 ) -> Result<(Vec<(String, Value)>, MigrationReport), MigrationError> {
@@ -160,7 +160,8 @@ fn ejabberd_room_options_are_imported_or_reported() {
         ("public_list", "true", false),
         ("public_list", "false", true),
         ("allow_subscription", "true", false),
-        ("allow_subscription", "false", true),
+        ("allow_subscription", "false", false),
+        ("salt", r#"<<"1234">>"#, false),
         ("logging", "false", false),
         ("logging", "true", true),
         ("members_only", "true", false),

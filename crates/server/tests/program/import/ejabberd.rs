@@ -68,3 +68,15 @@ fn subscriber_gets_only_the_messages_that_were_written_here() {
     let got = juliet.read_until("new-2") + &juliet.sync();
     assert_eq!(["read long ago", "new-1", "new-2"].map(|text| got.matches(text).count()), [0, 1, 1]);
 }
+
+#[test]
+fn dry_run_names_the_host_and_port_of_links() {
+    let server = CheckedServer::start(&WEB);
+    let url =
+        r#"{xmlel,<<"url">>,[],[{xmlcdata,<<"https://files.example.org:7443/upload/romeo/random/a.txt">>}]}"#;
+    let link = format!(r#"{{xmlel,<<"x">>,[{{<<"xmlns">>,<<"jabber:x:oob">>}}],[{url}]}}"#);
+    let source = dump(&server, &said(1, &link));
+    let uploads = folder_with(&server, &[("romeo/random/a.txt", "a")]);
+    let report = run(&server, "import", &["--dry-run", "--uploads", uploads.to_str().unwrap()], &source);
+    assert!(report["notes"].to_string().contains("https://files.example.org:7443"), "{report}");
+}
