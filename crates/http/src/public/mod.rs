@@ -10,6 +10,7 @@ mod host_meta;
 mod invite;
 mod language;
 mod page;
+mod raw_path;
 mod reset;
 mod routes;
 mod site;
@@ -169,7 +170,7 @@ async fn serve(
             ConnectionPurpose::Bosh => &bosh,
             ConnectionPurpose::Pages => &pages,
         };
-        let (connection, progress) = stall::watch(connection);
+        let (connection, progress) = stall::watch(raw_path::encode(connection));
         let served = service.call((connection, Some(SocketAddr::new(address, 0))));
         actix_web::rt::spawn(async move {
             tokio::select! {

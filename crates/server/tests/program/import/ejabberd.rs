@@ -80,3 +80,15 @@ fn dry_run_names_the_host_and_port_of_links() {
     let report = run(&server, "import", &["--dry-run", "--uploads", uploads.to_str().unwrap()], &source);
     assert!(report["notes"].to_string().contains("https://files.example.org:7443"), "{report}");
 }
+
+#[test]
+fn link_with_a_raw_umlaut_leads_to_its_file() {
+    let server = CheckedServer::start(&WEB);
+    let uploads = folder_with(&server, &[("romeo/random-part/grün.txt", "the content")]);
+    run(&server, "import", &["--uploads", uploads.to_str().unwrap()], &dump(&server, ""));
+    for name in ["gr%C3%BCn.txt", "grün.txt"] {
+        let response =
+            exchange(&server, &request("GET", &format!("/upload/romeo/random-part/{name}"), "", ""));
+        assert!(response.ends_with("the content"), "{name}: {response}");
+    }
+}
