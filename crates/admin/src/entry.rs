@@ -57,7 +57,8 @@ impl OperationEntry {
         let found = OPERATIONS.iter().find(|entry| entry.metadata.name == name);
         found.ok_or_else(|| {
             ControlError::not_found(format!(
-                "there is no operation {name:.64}; check the name against docs/operations.md"
+                "there is no operation {name:.64}; check the name against docs/operations.md{}",
+                crate::foreign::advice(name)
             ))
         })
     }

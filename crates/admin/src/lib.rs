@@ -41,6 +41,7 @@ mod context;
 mod dispatch;
 mod entry;
 mod fields;
+pub mod foreign;
 pub mod fuzz;
 pub mod inputs;
 mod json;

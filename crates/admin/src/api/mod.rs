@@ -77,9 +77,10 @@ pub(crate) fn routes(routes: &mut web::ServiceConfig) {
 }
 
 /// Responds to a request for an unknown path.
-pub(crate) async fn handle_not_found() -> HttpResponse {
-    ApiError::new(404, "not-found", "no operation has this path; check it against the API's OpenAPI document")
-        .into_response()
+pub(crate) async fn handle_not_found(request: HttpRequest) -> HttpResponse {
+    let advice = crate::foreign::advice(request.path());
+    let message = format!("no operation has this path; check it against the API's OpenAPI document{advice}");
+    ApiError::new(404, "not-found", message).into_response()
 }
 
 fn method_not_allowed(allowed: &'static str) -> HttpResponse {

@@ -3,12 +3,12 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use stentor_admin::cli::add_commands;
 use stentor_admin::inputs::DomainInput;
 
+use super::foreign::redirect;
 use super::proxy::ReverseProxy;
 
 /// Stentor, an XMPP server that does not lose messages.
@@ -30,29 +30,9 @@ pub struct CliArguments {
 /// and the suggestions for a misspelt command need all of them, and clap returns both as errors.
 pub(super) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let mentioned = add_commands(CliArguments::command(), |name| words.iter().any(|word| word == name));
-    mentioned.try_get_matches_from(words).or_else(|_| program().try_get_matches_from(words).map_err(redirect))
-}
-
-/// Commands of prosodyctl and ejabberdctl, and their equivalents.
-const FOREIGN_COMMANDS: &[(&[&str], &str)] = &[
-    (&["adduser", "register"], "to create an account, run 'stentor user create'"),
-    (&["deluser", "unregister"], "to delete an account, run 'stentor user delete'"),
-    (&["passwd", "change_password"], "to change a password, run 'stentor user passwd'"),
-    (
-        &["start"],
-        "to start the installed service, run 'systemctl start stentor'; otherwise run 'stentor serve'",
-    ),
-    (&["restart"], "to restart the installed service, run 'systemctl restart stentor'"),
-];
-
-/// Replaces the tip for a command of another server. By spelling, `restart` would lead to `restore`.
-fn redirect(mut error: clap::Error) -> clap::Error {
-    let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else { return error };
-    if let Some((_, tip)) = FOREIGN_COMMANDS.iter().find(|(names, _)| names.contains(&typed.as_str())) {
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*tip).into()]));
-    }
-    error
+    mentioned
+        .try_get_matches_from(words)
+        .or_else(|_| program().try_get_matches_from(words).map_err(|error| redirect(error, words)))
 }
 
 /// The whole command line: these commands, and those of the operations.

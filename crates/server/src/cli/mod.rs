@@ -5,6 +5,7 @@ mod backup;
 mod check;
 mod cluster;
 mod files;
+mod foreign;
 mod init;
 mod manual;
 mod own_address;

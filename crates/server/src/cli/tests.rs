@@ -178,6 +178,44 @@ fn command_of_another_server_leads_to_its_equivalent() {
     }
 }
 
+/// The table in the manual has ejabberd's commands, then ours, and then the operation.
+#[test]
+fn each_command_of_ejabberd_in_the_manual_leads_to_its_equivalent() {
+    let page = include_str!("../../../../docs/migrate.md");
+    let (_, table) = page.split_once("| `ejabberdctl`").expect("the table");
+    let rows: Vec<_> = table.lines().skip(2).take_while(|line| line.starts_with('|')).collect();
+    assert!(rows.len() > 20);
+    for row in rows {
+        let cells: Vec<_> = row.split('|').map(|cell| cell.trim().replace('`', "")).collect();
+        let [_, theirs, ours, operation, _] = &cells[..] else { panic!("{row}") };
+        let command: Vec<_> =
+            ours.split(' ').take_while(|word| word.starts_with(char::is_lowercase)).collect();
+        for typed in theirs.split(", ") {
+            let error = arguments::parse(&["stentor", typed, "bob", "example.org"].map(Into::into));
+            let message = usage_failure(&error.expect_err("no command")).message;
+            assert!(message.contains(&format!("'{}'", command.join(" "))), "{message}");
+            let unknown = stentor_admin::OperationEntry::find(typed).expect_err("no operation").message;
+            assert!(operation.is_empty() || unknown.ends_with(&format!(" {operation}")), "{unknown}");
+        }
+    }
+}
+
+#[test]
+fn address_in_two_words_leads_to_one_word() {
+    for (line, expected) in [
+        ("user create bob example.org secret", Some("'bob@example.org'")),
+        ("room create hall conference.example.org example.org", Some("'hall@conference.example.org'")),
+        ("user passwd bob@example.org pass.word", None),
+        ("user create bob secret", None),
+        ("user list example.org", None),
+    ] {
+        let words: Vec<_> = std::iter::once("stentor").chain(line.split(' ')).map(Into::into).collect();
+        let message = usage_failure(&arguments::parse(&words).expect_err("too many words")).message;
+        let tip = message.lines().find_map(|line| line.split_once("as one word: ")).map(|(_, tip)| tip);
+        assert_eq!(tip, expected, "{message}");
+    }
+}
+
 /// A folder made by `stentor init` for these domains.
 fn initialised(domains: &[&str]) -> tempfile::TempDir {
     initialised_for(arguments::ServerPurpose::People, domains)
