@@ -78,6 +78,7 @@ class Server:
         with open(self.folder / "output.log", "ab") as log:
             process = subprocess.Popen(self.command(), cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log,
                                        stderr=log, env=environment, **identity)
+        self.process = process
         try:
             deadline = time.monotonic() + START_SECONDS
             while not self.is_ready():

@@ -1,8 +1,8 @@
 """Moves from Prosody and ejabberd to Stentor, and compares what clients see before and after.
 
 The arguments are the parts to run, by default all: the names in PEERS, the same behind `live-`, `mysql-tls`,
-`to-prosody`, `to-ejabberd` and `memory`.
-`memory=100000,1000000` names the sizes of the archives whose import is measured.
+`recipe-mnesia`, `recipe-postgresql`, `to-prosody`, `to-ejabberd`, `memory` and `compressed-memory`.
+`memory=100000,1000000` names the sizes of the archives whose import is measured. So does `compressed-memory=…`.
 """
 
 import asyncio
@@ -18,19 +18,25 @@ import tempfile
 import traceback
 from pathlib import Path
 
+import recipe
 import story
 from leaving import leave
 from live import move_live
+from recipe_servers import DebianEjabberd, NewestEjabberd
 from servers import DOMAIN, Ejabberd, MariaDb, Prosody, Stentor, make_certificate, mariadb, postgresql
 
 SCHEMAS = Path("/usr/share/ejabberd/sql")
-# Runs a command, and then prints its greatest memory. That figure includes the memory of the process that started the
-# command, so this one is small.
+# Runs a command, and then prints its CPU time and its greatest memory. That includes the memory of the process that
+# started the command, so this one is small.
 WITH_PEAK = """
 import resource, subprocess, sys
 subprocess.run(sys.argv[1:], check=True)
-print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
 """
+# A message as ejabberd 26.07 has stored it with `compress_xml`.
+COMPRESSED = ("01060f07030b0620316533376165363361346330343638636137366263346462343538626436653002080201106265747765656e"
+              "207468652072756e730404")
 # For each part: the old server, from its folder and a function that creates a database, and whether clients use OMEMO.
 PEERS = {
     "prosody": (lambda folder, _: Prosody(folder), True),
@@ -136,8 +142,8 @@ async def log_in(server, passwords):
             pass
 
 
-def measure(folder, count):
-    """The greatest memory, in KiB, of the command that imports one account with so many messages."""
+def prosody_archive(folder, count):
+    """A data folder of Prosody, whose one account has so many messages."""
     host = folder / f"source-{count}" / "example%2eorg"
     for store in ["accounts", "archive"]:
         (host / store).mkdir(parents=True)
@@ -146,24 +152,50 @@ def measure(folder, count):
         for number in range(count):
             archive.write(f'item({{{{"message {number}";name="body"}};name="message";key="{os.urandom(12).hex()}";'
                           f'when={1_700_000_000 + number};attr={{from="{story.ROMEO}/a";type="chat"}}}});\n')
-    with Stentor(folder / f"memory-{count}").running() as server:
-        command = [sys.executable, "-S", "-c", WITH_PEAK, *server.program, "import", host.parent, "--json"]
-        printed, peak = subprocess.check_output(command).rsplit(maxsplit=1)
+    return host.parent
+
+
+def compressed_archives(create, count):
+    """A database of ejabberd with so many messages, 250 for each account."""
+    accounts = -(-count // 250)
+    url = create(postgresql, "pg.new.sql", f"compressed_{count}")
+    subprocess.run(["psql", "-q", "--set=ON_ERROR_STOP=1", url, "-c", f"""
+        INSERT INTO users (username, server_host, password)
+            SELECT 'user' || n, '{DOMAIN}', 'balcony' FROM generate_series(0, {accounts - 1}) n;
+        INSERT INTO archive (username, server_host, timestamp, peer, bare_peer, xml, kind)
+            SELECT 'user' || n % {accounts}, '{DOMAIN}', 1700000000000000 + n * 1000000::bigint,
+                '{story.ROMEO}/a', '{story.ROMEO}', convert_from('\\x{COMPRESSED}', 'UTF8'), 'chat'
+            FROM generate_series(1, {count}) n"""], check=True)
+    return url
+
+
+def measure(folder, source, count):
+    """The greatest memory, in KiB, of the command that imports so many messages."""
+    with Stentor(folder).running() as server:
+        command = [sys.executable, "-S", "-c", WITH_PEAK, *server.program, "import", source, "--json"]
+        printed, seconds, peak = subprocess.check_output(command).rsplit(maxsplit=2)
+        status = Path(f"/proc/{server.process.pid}/status").read_text()
+        ticks = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
     report, peak = json.loads(printed), int(peak)
     assert report["counts"]["archived messages"] == count, report
-    print(f"{count} messages: the command needs {peak // 1024} MiB")
+    server_peak = int(status.partition("VmHWM:")[2].split()[0])
+    print(f"{count} messages: the command needs {peak // 1024} MiB and {float(seconds):.1f} s of CPU, the server "
+          f"{server_peak // 1024} MiB and {sum(map(int, ticks)) / os.sysconf('SC_CLK_TCK'):.1f} s")
     return peak
 
 
-def memory(folder, sizes):
-    small, large = (measure(folder, int(count)) for count in (sizes or "20000,100000").split(","))
+def memory(folder, part, make_source):
+    name, _, sizes = part.partition("=")
+    counts = map(int, (sizes or "20000,100000").split(","))
+    small, large = (measure(folder / f"{name}-{count}", make_source(count), count) for count in counts)
     # The caches of the temporary file fill up to this.
     assert large < small + 20 * 1024, f"{small} KiB, and then {large} KiB"
 
 
 def main():
     logging.disable(logging.WARNING)
-    every = [*PEERS, *(f"live-{name}" for name in PEERS), "mysql-tls", "to-prosody", "to-ejabberd", "memory"]
+    every = [*PEERS, *(f"live-{name}" for name in PEERS), "mysql-tls", "recipe-mnesia", "recipe-postgresql",
+             "to-prosody", "to-ejabberd", "memory", "compressed-memory"]
     parts, failed = sys.argv[1:] or every, 0
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -183,10 +215,16 @@ def main():
                         move_live(old, Stentor(folder / f"{part}-new"))
                     elif part == "mysql-tls":
                         check_mysql_tls(folder, create)
+                    elif part == "recipe-mnesia":
+                        recipe.follow(DebianEjabberd(folder / part))
+                    elif part == "recipe-postgresql":
+                        recipe.follow(NewestEjabberd(folder / part, functools.partial(create, postgresql)))
                     elif part.startswith("to-"):
                         leave(folder, part.removeprefix("to-"))
+                    elif part.startswith("compressed-memory"):
+                        memory(folder, part, functools.partial(compressed_archives, create))
                     else:
-                        memory(folder, part.partition("=")[2])
+                        memory(folder, part, functools.partial(prosody_archive, folder))
                     print(f"passed: {part}", flush=True)
                 except Exception:
                     failed += 1
