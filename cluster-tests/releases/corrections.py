@@ -54,6 +54,7 @@ CORRECTIONS = [
         "docs/spreadsheet.md", "the preview warns about those that were banned or disabled with a reason",
         after=[r'"user\.(disable|disable-many|ban)".*"reason"', r'"(user\.(disable|disable-many|ban)|sheet\.import)"'],
         lines=[r'> disabled > reason: was null, is "text\d+"$',
+               r"> user\.enable-many > result > (output|body) > warnings: further ",
                r'> #: was .*"reason\\":null.*, is .*"reason\\":\\"text\d+']),
     Correction(
         "a message that a reply has crossed is delivered",
