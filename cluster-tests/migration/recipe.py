@@ -8,6 +8,7 @@ Afterwards each has each message once, and everybody looks as before.
 import asyncio
 import base64
 import json
+import re
 
 from recipe_servers import Operator
 from servers import DOMAIN, Stentor
@@ -132,7 +133,7 @@ async def fill(old):
 
 
 async def on_ejabberd(old, operator):
-    """Steps 2 to 4. Returns what people see before ejabberd stops."""
+    """Steps 2 to 4. Returns what people see before ejabberd stops, and the reports of the first two runs."""
     await fill(old)
     for name, resource in [("romeo", "phone"), ("tybalt", "phone"), ("tybalt", "tablet")]:
         await fall_asleep(old, name, resource)
@@ -140,8 +141,7 @@ async def on_ejabberd(old, operator):
         await juliet.enter(HALL, "Jule")
         juliet.send_message(STRANGER, "before", mtype="chat")
         await write(juliet, "before")
-        for step in [2, 3]:
-            await asyncio.to_thread(operator.run, step)
+        reports = [await asyncio.to_thread(operator.run, step) for step in [2, 3]]
         await write(juliet, "between")
     await read_along(old, "nurse", "between")
     await read_along(old, "stranger", "before")
@@ -150,7 +150,7 @@ async def on_ejabberd(old, operator):
         if (sessions := operator.run(4, block=1).strip()) == "0":
             break
     assert sessions == "0", sessions
-    return await look(old, bool(old.database))
+    return await look(old, bool(old.database)), reports
 
 
 async def on_stentor(new):
@@ -170,6 +170,13 @@ async def on_stentor(new):
     return got
 
 
+def check_findings(report):
+    """The one finding is that of the groups that show each other, and it names an action."""
+    assert "Left out" not in report, report
+    findings = re.findall(r"^ +\d+  (.*)", report.partition("Different here:")[2], re.M)
+    assert len(findings) == 1 and "put both sides into one group" in findings[0], report
+
+
 def follow(old):
     new = Stentor(old.folder.with_name(f"{old.folder.name}-new"))
     with open(new.folder / "stentor.toml", "a") as settings:
@@ -177,8 +184,10 @@ def follow(old):
     with new.running():
         with old.running():
             operator = Operator(old, new)
-            before = asyncio.run(on_ejabberd(old, operator))
-            report = operator.run(5)
+            before, reports = asyncio.run(on_ejabberd(old, operator))
+            last_report = operator.run(5)
+        for report in [*reports, last_report]:
+            check_findings(report)
         operator.run(6)
         assert any((new.folder / "data/backups").iterdir())
         after = asyncio.run(look(new, bool(old.database)))
@@ -193,4 +202,3 @@ def follow(old):
         assert got["romeo"] == got["tybalt"] == ["before", "between", "after"], got
         assert sorted(got["nurse"]) == ["after", "after in the hall"] and got["stranger"] == ["after"], got
         assert unread[JULIET] == unread[NURSE] == unread[STRANGER] == 0, unread
-        assert "Left out" not in report and "no option" not in report, report

@@ -7,6 +7,7 @@ use crate::history::{ImportHistory, ImportHistoryCache, SourceOrigin};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
 use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, to_json};
+use crate::wording::WITHOUT_SETTINGS;
 use crate::xml::{self, AVATAR_DATA, AVATAR_METADATA, CLIENT, INVALID, STANZA_IDS, VCARD, serialize};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -111,18 +112,15 @@ impl<'a> ImportCollector<'a> {
             TransferRecord::Item(item) if item.node == OLD_BOOKMARKS => {
                 self.derive_bookmarks(owner, &item.xml)
             }
-            TransferRecord::Settings { node, .. } if node == OLD_BOOKMARKS => {
-                // A source can spread the settings of one node over several rows.
-                let key = format!("reported bookmarks of {owner}");
-                if self.remembered::<bool>(&key)?.is_some() {
-                    return Ok(());
+            TransferRecord::Settings { node, fields } if node == OLD_BOOKMARKS => {
+                if fields.get("pubsub#access_model").is_some_and(|model| model != &["whitelist"]) {
+                    self.report_changed(
+                        owner,
+                        "personal nodes: storage:bookmarks is made from the bookmarks, so it is private and has \
+                         default settings",
+                    );
                 }
-                self.report_changed(
-                    owner,
-                    "personal nodes: storage:bookmarks is made from the bookmarks, so it is private and has default \
-                     settings",
-                );
-                self.remember(&key, &true)
+                Ok(())
             }
             TransferRecord::Affiliation { jid, .. } if is_account && jid == owner.to_string() => Ok(()),
             TransferRecord::Affiliation { node, jid, .. } | TransferRecord::Subscription { node, jid, .. }
@@ -393,13 +391,7 @@ impl<'a> ImportCollector<'a> {
                     ""
                 }
                 // With default settings, everybody could read it.
-                TransferOwner::Room(_) if !has(&settings)? => {
-                    "the messages of a room that is temporary, or was deleted. To keep a temporary room, make it \
-                     persistent on the old server"
-                }
-                TransferOwner::Node { .. } if !has(&settings)? => {
-                    "the messages or items of a room or node that does not exist any more"
-                }
+                TransferOwner::Room(_) | TransferOwner::Node { .. } if !has(&settings)? => WITHOUT_SETTINGS,
                 _ => "",
             };
             if !reason.is_empty() {
@@ -417,23 +409,30 @@ impl<'a> ImportCollector<'a> {
 mod tests {
     use super::*;
 
+    fn report_for(record: TransferRecord) -> MigrationReport {
+        let collector = ImportCollector::new(&|_| {}, None).unwrap();
+        collector.add(&TransferOwner::Account("juliet@example.org".to_owned()), record).unwrap();
+        collector.report.into_inner()
+    }
+
     #[test]
-    fn dropped_records_of_the_old_bookmarks_node_are_reported() {
-        let progress = |_: u64| {};
-        let collector = ImportCollector::new(&progress, None).unwrap();
-        let owner = TransferOwner::Account("juliet@example.org".to_owned());
-        let settings = TransferRecord::Settings { node: OLD_BOOKMARKS.to_owned(), fields: BTreeMap::new() };
-        let subscription = TransferRecord::Subscription {
+    fn old_bookmarks_node_is_reported_only_if_others_could_read_it() {
+        for (model, findings) in [(None, 0), (Some("whitelist"), 0), (Some("presence"), 1)] {
+            let field = |model: &str| ("pubsub#access_model".to_owned(), vec![model.to_owned()]);
+            let fields = model.map(field).into_iter().collect();
+            let report = report_for(TransferRecord::Settings { node: OLD_BOOKMARKS.to_owned(), fields });
+            assert_eq!(report.changed.len(), findings, "{model:?}");
+        }
+    }
+
+    #[test]
+    fn subscription_of_the_old_bookmarks_node_is_reported() {
+        let report = report_for(TransferRecord::Subscription {
             node: OLD_BOOKMARKS.to_owned(),
             jid: "romeo@example.org".to_owned(),
             is_pending: false,
             is_paused: false,
-        };
-        collector.add(&owner, settings.clone()).unwrap();
-        collector.add(&owner, settings).unwrap();
-        collector.add(&owner, subscription).unwrap();
-        let report = collector.report.borrow();
-        assert_eq!((report.changed.len(), report.left_out.len()), (1, 1));
-        assert!(report.changed.values().all(|finding| finding.count == 1), "one node counts once");
+        });
+        assert_eq!(report.left_out.len(), 1);
     }
 }

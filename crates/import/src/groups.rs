@@ -4,6 +4,7 @@
 use crate::collector::{ImportCollector, LASTING};
 use crate::error::Result;
 use crate::limits::{GROUP_CONTACTS_MAX, GROUP_MEMBERS_MAX, GROUP_NAME_BYTES_MAX};
+use crate::wording::BECOME_CONTACTS;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_transfer::{TransferContact, TransferGroup, TransferOwner, TransferRecord};
 
@@ -187,13 +188,14 @@ impl GroupImporter<'_> {
         displayed: &SharedGroup,
         is_selected: impl Fn(&str, &str) -> bool,
     ) -> Result {
-        let what = "groups: those whom it shows from another group or domain";
         if group.members.len().max(displayed.members.len()) > GROUP_CONTACTS_MAX {
-            return self
-                .collector
-                .report_omitted(key, &format!("{what}: a group has more than {GROUP_CONTACTS_MAX} members"));
+            let reason = format!(
+                "groups: those whom it shows from another group or domain: a group has more than \
+                 {GROUP_CONTACTS_MAX} members"
+            );
+            return self.collector.report_omitted(key, &reason);
         }
-        self.collector.report_changed(key, &format!("{what} become ordinary contacts"));
+        self.collector.report_changed(key, BECOME_CONTACTS);
         for (other, given_name) in &displayed.members {
             let own_name = self.collector.remembered::<String>(&name_note(other))?;
             let name = given_name.clone().or(own_name.filter(|name| is_valid_name(name)));

@@ -28,6 +28,7 @@ mod report;
 mod source;
 mod spool;
 mod sql;
+mod wording;
 mod xep_0227;
 mod xml;
 
@@ -38,4 +39,5 @@ pub use report::{MigrationFinding, MigrationReport};
 pub use source::{ImportOptions, ImportSource, read};
 pub use spool::ImportSpool;
 pub use sql::{SourceDatabase, SqlRow};
+pub use wording::for_people;
 pub use xep_0227::{ExportTarget, FILES, write_export, write_personal_export};

@@ -232,6 +232,9 @@ fn ejabberd_dump_keeps_rooms_anonymous() {
     assert_eq!(pieces_by_kind(&all, "all@h", "group")[0]["members"], json!({ "a@h": null, "b@h": null }));
     let names: Vec<_> = report.left_out.values().flat_map(|finding| &finding.names).collect();
     assert_eq!(names, ["motd", "hall@r", "gone@r"]);
+    assert!(
+        report.left_out.contains_key("the messages or items of a room or node that does not exist any more")
+    );
 }
 
 #[test]

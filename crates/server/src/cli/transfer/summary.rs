@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use stentor_import::{MigrationFinding, MigrationReport};
+use stentor_import::{MigrationFinding, MigrationReport, for_people};
 
 /// The number of names printed as text for one reason. The JSON has up to a thousand.
 const NAMES_DISPLAYED_MAX: usize = 10;
@@ -89,14 +89,6 @@ fn count_line(kind: &str, count: u64) -> String {
     format!("{count:>9}  {}", for_people(noun))
 }
 
-/// A kind or a reason in the words of the manual. The JSON keeps its released keys, which say "waiting messages".
-fn for_people(key: &str) -> String {
-    match key.strip_prefix("waiting message") {
-        Some(rest) => format!("offline message{rest}"),
-        None => key.to_owned(),
-    }
-}
-
 /// Formats the findings of one section, followed by `advice` if there are any.
 fn findings(findings: &BTreeMap<String, MigrationFinding>, advice: &str) -> Vec<String> {
     let mut lines = Vec::new();
@@ -142,6 +134,16 @@ mod tests {
         }
         let last = summary.lines("Imported:").pop().unwrap();
         assert!(last.starts_with("This run transfers no archived messages, no offline messages. "), "{last}");
+    }
+
+    #[test]
+    fn text_names_the_action_for_a_temporary_room_and_json_keeps_its_key() {
+        let key = "the messages or items of a room or node that does not exist any more";
+        let mut summary = TransferSummary::default();
+        summary.report.record_omitted("hall@rooms.example.org", key);
+        let text = summary.lines("Imported:").join("\n");
+        assert!(text.contains("make it persistent") && !text.contains("does not exist"), "{text}");
+        assert_eq!(serde_json::to_value(&summary).unwrap()["left_out"][key]["count"], 1);
     }
 
     #[test]
