@@ -178,6 +178,17 @@ fn parameter_in_the_query_string_is_refused_and_other_keys_are_ignored() {
 }
 
 #[test]
+fn path_of_ejabberd_leads_to_its_equivalent() {
+    let api = ApiFixture::start(&[]);
+    let ours = request(&api.token, "register", "", "{}");
+    for request in [ours.replace("/api/v1/", "/api/"), ours] {
+        let (status, error) = api.send_raw(&request);
+        assert!(status == 404 && error.to_string().contains("the operation user.add"), "{status} {error}");
+    }
+    api.stop();
+}
+
+#[test]
 fn errors_have_a_status_and_a_message() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
