@@ -55,7 +55,7 @@ impl ResourceProperties {
     }
 
     /// Removes the value with this name, and returns it.
-    pub(crate) fn take(&mut self, name: &str) -> Option<Arc<String>> {
+    pub fn take(&mut self, name: &str) -> Option<Arc<String>> {
         let all = Arc::make_mut(self.0.as_mut().filter(|all| all.contains_key(name))?);
         let value = all.remove(name);
         if all.is_empty() {

@@ -110,13 +110,18 @@ impl RoomCursors {
         OccupantSession::parse(self.0.get(self.find_line(room.as_bytes()).ok()?)?)
     }
 
+    /// True if the client has an occupant session in this room, or has capacity for one.
+    pub fn can_begin(&self, room: &str) -> bool {
+        self.find_line(room.as_bytes()).is_ok() || memchr_iter(b'\n', self.0.as_bytes()).count() < CURSORS_MAX
+    }
+
     /// Begins an occupant session. It replaces an earlier one in the room, whose messages still count until the room
     /// has responded. Returns false if there are too many occupant sessions.
     pub fn begin(&mut self, room: &str, id: u64) -> bool {
-        let earlier = self.get(room);
-        if earlier.is_none() && memchr_iter(b'\n', self.0.as_bytes()).count() >= CURSORS_MAX {
+        if !self.can_begin(room) {
             return false;
         }
+        let earlier = self.get(room);
         let line = line(OccupantSession { room, id, last: earlier.and_then(|session| session.last) });
         self.replace_line(room, &line);
         true

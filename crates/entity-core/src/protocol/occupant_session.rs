@@ -20,16 +20,8 @@ pub const PROBE_ID_PREFIX: &str = "still-here-";
 pub enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
-    /// In the presence that lets a client in: its first message follows this position. With `has_history`, the history
-    /// is part of the sequence of messages, and a [`Self::HistoryEnd`] follows it. With `continues`, the client was in
-    /// the room already and gets no history. It keeps the position that it has, and so skips no message.
-    Welcome {
-        session_id: u64,
-        position: &'a str,
-        has_history: bool,
-        continues: bool,
-        presence_position: Option<u64>,
-    },
+    /// In the presence that admits a client.
+    Welcome(OccupantWelcome<'a>),
     /// In the subject that follows the history. It counts only at the position `after`, and moves the reader to `id`.
     /// It has no `id` if it responds to a request.
     HistoryEnd { after: &'a str, id: Option<&'a str> },
@@ -60,6 +52,22 @@ pub enum OccupantSignal<'a> {
     NotJoined(u64),
 }
 
+/// The start of an occupant session, as the room reports it to the account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OccupantWelcome<'a> {
+    /// The id of the occupant session.
+    pub session_id: u64,
+    /// The position that the client's first message follows.
+    pub position: &'a str,
+    /// True if the history is part of the sequence of messages. An [`OccupantSignal::HistoryEnd`] follows it.
+    pub has_history: bool,
+    /// True if the client was in the room already and gets no history. It keeps the position that it has, and so skips
+    /// no message.
+    pub continues: bool,
+    /// The position after which the client may need changes of presence. `None` if the room keeps none.
+    pub presence_position: Option<u64>,
+}
+
 impl<'a> OccupantSignal<'a> {
     /// The signal of a stanza.
     pub fn parse(stanza: &'a Stanza) -> Option<Self> {
@@ -74,13 +82,13 @@ impl<'a> OccupantSignal<'a> {
         let has = |name| text(name).is_some();
         Some(match element.name {
             "stay" => Self::Session(session_id()?),
-            "welcome" => Self::Welcome {
+            "welcome" => Self::Welcome(OccupantWelcome {
                 session_id: session_id()?,
                 position: text("id")?,
                 has_history: has("history"),
                 continues: has("continues"),
                 presence_position: number("presence"),
-            },
+            }),
             "presence-position" => Self::PresencePosition(number("is")?),
             "history-end" => Self::HistoryEnd { after: text("after")?, id: text("id") },
             "refusal" => Self::Rejection { session_id: session_id()?, retained: number("kept") },
@@ -118,7 +126,13 @@ impl<'a> OccupantSignal<'a> {
         let text = |text: &str| Some(text.to_owned());
         let element = match self {
             Self::Session(session_id) => element("stay", [("stay", number(session_id))]),
-            Self::Welcome { session_id, position, has_history, continues, presence_position } => element(
+            Self::Welcome(OccupantWelcome {
+                session_id,
+                position,
+                has_history,
+                continues,
+                presence_position,
+            }) => element(
                 "welcome",
                 [
                     ("stay", number(session_id)),

@@ -68,7 +68,7 @@ impl User {
         resource.listener_data.is_greeted = false;
         let directed = resource.directed.take();
         self.on_remote_leave(now, index, None, effects);
-        self.leave_local_rooms(index, directed.as_deref());
+        self.leave_local_rooms(now, index, effects);
         let Some(resource) = self.resources.get_mut(index) else { return };
         let was_available = resource.presence.take().is_some();
         let is_by_client = stanza.is_some();
@@ -272,11 +272,7 @@ impl User {
             for resource in self.resources.iter_mut().filter(|r| named.is_none_or(|named| r.name() == named))
             {
                 // A room of this server reports which occupant session has ended.
-                let has_occupant_session = resource
-                    .room_cursors
-                    .as_ref()
-                    .is_some_and(|room_cursors| room_cursors.get(from.bare()).is_some());
-                if !has_occupant_session && resource.remove_directed(from) {
+                if !resource.occupant_records.contains(from.bare()) && resource.remove_directed(from) {
                     resource.send_snapshot(effects);
                 }
             }
@@ -336,7 +332,9 @@ impl User {
         } else {
             let gets_broadcast = is_subscribed && resource.presence.is_some();
             if !gets_broadcast && is_served {
-                let is_new = !resource.directed.as_ref().is_some_and(|directed| directed.contains(&to));
+                // An occupant keeps its address until the room has confirmed another one.
+                let is_new = !resource.directed.as_ref().is_some_and(|directed| directed.contains(&to))
+                    && !resource.occupant_records.is_present(to.bare());
                 if is_new && !resource.add_directed(to, DIRECTED_MAX) {
                     let text = format!(
                         "a client can send directed presence to at most {DIRECTED_MAX} addresses, including \

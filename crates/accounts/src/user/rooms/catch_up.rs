@@ -2,7 +2,7 @@
 //! it. If that is not the last one that the client got, the message is dropped, and the account asks the room for
 //! everything after the client's position. The room responds page by page, as fast as the client reads.
 
-use super::self_unavailable;
+use super::occupant_state::{OccupantInput, OccupantQuery};
 use super::sync_requests::RoomSyncRequests;
 use crate::user::contacts::bare_presence;
 use crate::user::received::FilterStep;
@@ -12,7 +12,6 @@ use crate::user::{AccountFact, User};
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::notification_filter::is_room_history;
-use stentor_entity_core::stanza::xep_0045_status::SELF_PRESENCE;
 use stentor_xmpp::{BareJid, FullJid, Jid, MessageType, PresenceType, Stanza, ns};
 
 /// The id of sync requests to rooms, by which their errors are recognised.
@@ -21,6 +20,19 @@ const SYNC_REQUEST_ID: &str = "stay-question";
 const TICK_INTERVAL: u64 = 1_000;
 /// Ticks over which the sync requests of all accounts are spread after the loss of a member.
 const JITTER_TICKS: usize = 4;
+
+impl Resource {
+    /// Moves the resource's cursor in this room from one position to the next. Returns false if it is not at `after`.
+    fn advance_room_cursor(&mut self, room: &str, after: &str, to: &str) -> bool {
+        self.room_cursors.as_mut().is_some_and(|room_cursors| room_cursors.advance(room, after, to))
+    }
+
+    /// True if the resource was admitted to this room, and lacks the end of the history.
+    fn awaits_history(&self, room: &str) -> bool {
+        let progress = self.occupant_records.get(room).and_then(|record| record.state.progress());
+        progress.is_some_and(|progress| progress.awaits_history)
+    }
+}
 
 impl User {
     /// The client at `index` has attached to this user, which replaces a lost one. Asks its rooms what it has missed.
@@ -50,27 +62,36 @@ impl User {
         self.rooms.sync_requests.send_due(|request| {
             let Ok(room) = BareJid::parse(&request.room) else { return true };
             let resource = resources.iter().find(|resource| resource.jid == request.client);
-            let session_id = resource.and_then(|resource| resource.occupant_session(&request.room));
-            let mut after = None;
-            match resource.filter(|resource| resource.occupant_jid(&request.room).is_some()) {
-                None => Self::resend_leave(&request.client, EntityKey::Room(room.clone()), effects),
-                Some(resource) if resource.pending_join(&request.room).is_some() => {}
-                // A stream that waits to be resumed takes messages too, so that they can wake its client.
-                Some(resource)
-                    if resource.has_capacity(limits)
-                        || resource.session.is_none() && !resource.is_behind(limits) =>
-                {
-                    after = session_id.and_then(|session_id| session_id.last);
+            let session = resource.and_then(|resource| resource.occupant_session(&request.room));
+            let record = resource.and_then(|resource| resource.occupant_records.get(&request.room));
+            let query = match record {
+                Some(record) => record.state.due_query(),
+                // The client joined before a restart, with a version of the server that had no occupant sessions.
+                None if resource.is_some_and(|resource| resource.occupant_jid(&request.room).is_some()) => {
+                    OccupantQuery::MissedMessages
                 }
-                Some(_) => return false,
+                None => OccupantQuery::LeaveStatus,
+            };
+            // A stream that waits to be resumed takes messages too, so that they can wake its client.
+            let takes_messages = |resource: &Resource| {
+                resource.has_capacity(limits) || resource.session.is_none() && !resource.is_behind(limits)
+            };
+            let mut after = None;
+            match query {
+                OccupantQuery::JoinStatus => {}
+                OccupantQuery::LeaveStatus => resend_leave(&request.client, &room, effects),
+                OccupantQuery::MissedMessages if resource.is_some_and(takes_messages) => {
+                    after = session.and_then(|session| session.last);
+                }
+                OccupantQuery::MissedMessages => return false,
             }
             let mut query = Stanza::message(MessageType::Normal).with_from(&request.client).with_to(&room);
             query.set_id(Some(SYNC_REQUEST_ID));
-            let session_id = session_id.map_or(0, |session_id| session_id.id);
+            let session_id = session.map_or(0, |session| session.id);
+            let progress = record.and_then(|record| record.state.progress()).unwrap_or_default();
             let wants_changes = request.wants_changes;
-            let presence_position = resource.and_then(|resource| resource.presence_position(&request.room));
-            let changes_since = if wants_changes && is_takeover { presence_position } else { None };
-            let wants_history = resource.is_some_and(|resource| resource.awaits_history(&request.room));
+            let changes_since = if wants_changes && is_takeover { progress.presence_position } else { None };
+            let wants_history = progress.awaits_history;
             OccupantSignal::CatchUp { session_id, after, wants_changes, changes_since, wants_history }
                 .add_to(&mut query);
             effects.send(EntityKey::Room(room), EntityEvent::Relay(query));
@@ -102,7 +123,6 @@ impl User {
         if let Some(OccupantSignal::Message { after, id }) = signal
             && resource.advance_room_cursor(room, after, id.unwrap_or(after))
         {
-            // `awaits_history` allocates, so it is not called for a live message.
             let is_caught_up = id.is_some() && is_room_history(stanza) && !resource.awaits_history(room);
             self.receive_unwrapped(now, without_signals(stanza), effects);
             if is_caught_up {
@@ -110,82 +130,57 @@ impl User {
             }
             return FilterStep::CONSUMED;
         }
-        if let Some(OccupantSignal::HistoryEnd { after, id }) = signal
-            && resource.awaits_history(room)
-            && resource.advance_room_cursor(room, after, id.unwrap_or(after))
-        {
-            self.finish_history(now, index, stanza, id.is_some(), effects);
-            return FilterStep::CONSUMED;
-        }
-        let Some(session_id) = resource.occupant_session(room) else {
+        let Some(session) = resource.occupant_session(room) else {
             return self.handle_without_session(now, stanza, room, effects);
         };
-        match signal {
-            // The client has missed the start of its occupant session. It gets the subject when it has rejoined.
-            None => {
-                let is_groupchat = stanza.message_type() == MessageType::Groupchat;
-                return FilterStep::consumed_if(session_id.last.is_none() && is_groupchat);
+        let current = session.id;
+        let requests = &mut self.rooms.sync_requests;
+        let input = match signal {
+            None if stanza.message_type() == MessageType::Groupchat => OccupantInput::UnorderedMessage,
+            None => return FilterStep::Continue,
+            Some(OccupantSignal::LastPosition(last)) if last.is_some() && last == session.last => {
+                return FilterStep::CONSUMED;
             }
-            Some(OccupantSignal::LastPosition(last)) if last.is_some() && last == session_id.last => {}
+            Some(OccupantSignal::HistoryEnd { after, id }) if resource.awaits_history(room) => {
+                if !resource.advance_room_cursor(room, after, id.unwrap_or(after)) {
+                    requests.on_gap(&resource.jid, room);
+                    return FilterStep::CONSUMED;
+                }
+                OccupantInput::HistoryEnd { subject: stanza, is_join_response: id.is_some() }
+            }
             Some(
                 OccupantSignal::Message { .. }
                 | OccupantSignal::HistoryEnd { .. }
                 | OccupantSignal::LastPosition(_),
-            ) => self.rooms.sync_requests.on_gap(&resource.jid, room),
-            Some(OccupantSignal::Page { session_id: signal_id, after, id, has_more })
-                if signal_id == session_id.id =>
-            {
+            ) => {
+                requests.on_gap(&resource.jid, room);
+                return FilterStep::CONSUMED;
+            }
+            Some(OccupantSignal::Page { session_id, after, id, has_more }) if session_id == current => {
                 let is_whole = resource.advance_room_cursor(room, after, id);
-                let is_in = resource.occupant_jid(room).is_some() && resource.pending_join(room).is_none();
-                if is_in {
-                    let has_all = is_whole && !has_more && !resource.awaits_history(room);
-                    self.rooms.sync_requests.on_response(&resource.jid, room, has_all);
-                }
+                OccupantInput::Page { is_last: is_whole && !has_more }
             }
             // After a takeover, the position stays until the room has repeated the changes since then.
-            Some(OccupantSignal::PresencePosition(position))
-                if !self.rooms.sync_requests.awaits_changes(&resource.jid) =>
-            {
-                resource.set_presence_position(room, Some(position));
-                resource.send_snapshot(effects);
+            Some(OccupantSignal::PresencePosition(position)) if !requests.awaits_changes(&resource.jid) => {
+                OccupantInput::PresencePosition(position)
             }
-            Some(OccupantSignal::NotJoined(signal_id)) if signal_id == session_id.id => {
-                self.on_not_joined(now, index, stanza, room, effects)
+            Some(OccupantSignal::NotJoined(session_id)) if session_id == current => {
+                OccupantInput::NotJoined(stanza)
             }
-            Some(_) => {}
-        }
-        FilterStep::CONSUMED
+            Some(_) => return FilterStep::CONSUMED,
+        };
+        self.apply_occupant_input(now, index, room, input, effects)
     }
 
-    /// Handles the error for a sync request. If the request is given up, the room's next message shows a gap.
+    /// Handles the error for a sync request.
     fn on_sync_error(&mut self, now: Now, error: &Stanza, room: &str, effects: &mut Effects) {
         let Some(client) = error.to().and_then(Jid::to_full) else { return };
-        if self.rooms.sync_requests.record_error(&client, room, error) {
-            return;
+        if self.rooms.sync_requests.allows_retry(&client, room, error) {
+            return self.rooms.sync_requests.count_error(&client, room, error);
         }
         self.rooms.sync_requests.forget(client.as_str(), room);
         if let Some(index) = self.addressed_resource(error) {
-            self.fail_join(now, index, room, error, effects);
-        }
-    }
-
-    /// Passes the subject that ends the history to the client at `index`. With `is_join_response`, no page follows.
-    fn finish_history(
-        &mut self,
-        now: Now,
-        index: usize,
-        subject: &Stanza,
-        is_join_response: bool,
-        effects: &mut Effects,
-    ) {
-        let room = subject.from().map_or("", Jid::bare);
-        self.pass_to_client(now, subject, effects);
-        let Some(resource) = self.resources.get_mut(index) else { return };
-        resource.set_awaits_history(room, false);
-        resource.send_snapshot(effects);
-        let is_in = resource.occupant_jid(room).is_some() && resource.pending_join(room).is_none();
-        if is_join_response && is_in {
-            self.rooms.sync_requests.on_joined(&resource.jid, room);
+            self.apply_occupant_input(now, index, room, OccupantInput::SyncFailure(error), effects);
         }
     }
 
@@ -225,55 +220,16 @@ impl User {
         }
         FilterStep::CONSUMED
     }
-
-    /// Handles a room's response that it does not know the occupant session of the client at `index`. The response has
-    /// the elements for a presence that says so.
-    fn on_not_joined(
-        &mut self,
-        now: Now,
-        index: usize,
-        response: &Stanza,
-        room: &str,
-        effects: &mut Effects,
-    ) {
-        let Some(resource) = self.resources.get(index) else { return };
-        if let Some(request) = resource.pending_join(room) {
-            return self.rejoin(index, request, effects);
-        }
-        // Without the elements, this responds to a request from the time when the client was joining.
-        let is_removal = response.has_child("x", ns::MUC_USER);
-        let has_begun = resource.occupant_session(room).is_some_and(|session| session.last.is_some());
-        match resource.occupant_jid(room) {
-            Some(address) if is_removal => {
-                let removal = removal_presence(address, &resource.jid, response);
-                self.pass_to_client(now, &removal, effects);
-            }
-            Some(_) if has_begun => return,
-            // The room's response to the leave was lost. Without one, a client keeps its list of occupants.
-            None if has_begun => {
-                if let Some(address) = resource.leaving_address(room) {
-                    let response = self_unavailable(address, &resource.jid, &[SELF_PRESENCE]);
-                    self.pass_to_client(now, &response, effects);
-                }
-            }
-            _ => {}
-        }
-        self.end_occupant_session(now, index, room, effects);
-    }
 }
 
 fn schedule_checks(requests: &mut RoomSyncRequests, resource: &Resource, ticks: u8, wants_changes: bool) {
-    for cursor in resource.room_cursors.iter().flat_map(|room_cursors| room_cursors.iter()) {
-        requests.schedule_check(&resource.jid, cursor.room, ticks, wants_changes);
+    for room in resource.occupant_records.rooms() {
+        requests.schedule_check(&resource.jid, room, ticks, wants_changes);
     }
 }
 
-/// The presence that notifies a client that it is not in a room, with the elements of the room's response.
-fn removal_presence(address: &Jid, client: &FullJid, response: &Stanza) -> Stanza {
-    let mut removal_presence =
-        bare_presence(PresenceType::Unavailable, address.clone()).with_to(client.to_jid());
-    for child in response.children() {
-        removal_presence.push(&response.element(child));
-    }
-    removal_presence
+/// Notifies a room again that a client has left.
+fn resend_leave(client: &FullJid, room: &BareJid, effects: &mut Effects) {
+    let leave = bare_presence(PresenceType::Unavailable, client.to_jid()).with_to(room);
+    effects.send(EntityKey::Room(room.clone()), EntityEvent::Relay(leave));
 }

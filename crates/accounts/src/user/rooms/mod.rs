@@ -4,7 +4,10 @@ mod catch_up;
 mod journal;
 mod list_pacing;
 mod notices;
+mod occupant_records;
 mod occupant_sessions;
+mod occupant_state;
+mod room_stanzas;
 mod sync_requests;
 mod withdrawal;
 mod xep_0410_remote_rooms;
@@ -17,7 +20,8 @@ use sync_requests::RoomSyncRequests;
 use xep_0410_remote_rooms::RemoteOccupants;
 
 pub(crate) use journal::JOURNAL;
-pub(crate) use occupant_sessions::self_unavailable;
+pub(crate) use occupant_records::OccupantRecords;
+pub(crate) use room_stanzas::self_unavailable;
 pub(crate) use xep_0410_remote_rooms::FEATURE as SELF_PING;
 
 /// The user's part in XEP-0045. The rest is in the crate `rooms`.

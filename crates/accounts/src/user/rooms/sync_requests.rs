@@ -1,6 +1,7 @@
-//! An account's sync requests to rooms, and when each is sent. A request is retried until it has a response.
+//! The timers of an account's sync requests to rooms. A request is retried until it has a response. Its content follows from
+//! the [client's state](super::occupant_state). The timers belong to the account, since that of a leave outlasts its client.
 
-use super::occupant_sessions::{is_overload_error, is_temporary_error};
+use super::room_stanzas::{is_overload_error, is_temporary_error};
 use stentor_entity_core::state::lazy_box::{ConstEmpty, LazyBox};
 use stentor_xmpp::{FullJid, Stanza};
 
@@ -84,17 +85,31 @@ impl RoomSyncRequests {
         }
     }
 
-    /// Counts the error for a join, a leave or a sync request. Returns true if the request is to be retried.
-    pub(super) fn record_error(&mut self, client: &FullJid, room: &str, error: &Stanza) -> bool {
-        if is_overload_error(error) {
-            return true;
+    /// True if a join, a leave or a sync request is to be retried after this error.
+    pub(super) fn allows_retry(&self, client: &FullJid, room: &str, error: &Stanza) -> bool {
+        let has_attempts = match self.find(client.as_str(), room).and_then(|index| self.0.requests.get(index))
+        {
+            Some(request) => request.load_failures < LOAD_FAILURES_MAX,
+            None => self.0.requests.len() < REQUESTS_MAX,
+        };
+        is_overload_error(error) || is_temporary_error(error) && has_attempts
+    }
+
+    /// Counts an error that allows a retry. Only those of a room that cannot be loaded are limited.
+    pub(super) fn count_error(&mut self, client: &FullJid, room: &str, error: &Stanza) {
+        if !is_overload_error(error)
+            && let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL)
+        {
+            request.load_failures += 1;
         }
-        if !is_temporary_error(error) {
-            return false;
+    }
+
+    /// The room has admitted the client. A sync request follows if the history is not received.
+    pub(super) fn on_admitted(&mut self, client: &FullJid, room: &str, awaits_history: bool) {
+        self.forget(client.as_str(), room);
+        if awaits_history {
+            self.await_response(client, room);
         }
-        let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) else { return false };
-        request.load_failures = request.load_failures.saturating_add(1);
-        request.load_failures <= LOAD_FAILURES_MAX
     }
 
     /// The client has got the whole response to its join request. Nothing is requested, unless it has missed more.

@@ -3,6 +3,7 @@
 use super::unacknowledged::{StanzaSource, UnackedStanza};
 use crate::user::contacts::SupersededApprovals;
 use crate::user::messages::MissedCarbons;
+use crate::user::rooms::OccupantRecords;
 use crate::user::stream_order::InFlightStanzas;
 use bytes::Bytes;
 use core::net::IpAddr;
@@ -59,7 +60,8 @@ pub(crate) struct Resource {
     pub is_recorded: bool,
     /// True if the client asked for the roster, and so gets pushes (RFC 6121 2.1.6).
     pub is_interested: bool,
-    /// Recipients of its directed presence, who would not get it by a subscription (RFC 6121 4.6).
+    /// Recipients of its directed presence, who would not get it by a subscription (RFC 6121 4.6). For a room in
+    /// `occupant_records`, it has a copy of the record's address.
     pub directed: Option<Arc<BTreeSet<Jid>>>,
     /// True if the client gets errors that no client has, even if it does not accept messages. Its own errors have no
     /// room before it has acknowledged these.
@@ -83,7 +85,9 @@ pub(crate) struct Resource {
     pub unread: LazyBox<Vec<LogId>>,
     /// Data that features remember for it.
     pub properties: ResourceProperties,
-    /// Its occupant sessions in rooms of this server. `None` if it was in no room yet.
+    /// Its state in each room of this server that it has joined.
+    pub occupant_records: OccupantRecords,
+    /// Its positions in the messages of rooms of this server. `None` if it was in no room yet.
     pub room_cursors: Option<RoomCursors>,
 }
 
@@ -225,6 +229,7 @@ impl Resource {
             is_silent: false,
             unread: LazyBox::default(),
             properties: ResourceProperties::default(),
+            occupant_records: OccupantRecords::default(),
             room_cursors: None,
         }
     }

@@ -2,6 +2,7 @@
 
 use super::resource::{AvailablePresence, Resource, StreamManagementState};
 use super::unacknowledged::UnackedStanza;
+use crate::user::rooms::OccupantRecords;
 use stentor_engine::{
     Effects, LogId, ResourceSnapshot, RoomCursors, SessionHandover, SessionKey, StreamManagementSnapshot,
     ToSession,
@@ -17,6 +18,7 @@ impl Resource {
             unmanaged: management.unmanaged,
         };
         let mut properties = self.properties.clone();
+        self.occupant_records.store_in(&mut properties);
         if let Some(room_cursors) = &self.room_cursors {
             room_cursors.store_in(&mut properties);
         }
@@ -65,6 +67,11 @@ impl Resource {
         self.log_position = snapshot.log_position;
         self.properties = snapshot.properties;
         self.room_cursors = RoomCursors::take_from(&mut self.properties);
+        self.occupant_records = OccupantRecords::take_from(
+            &mut self.properties,
+            self.room_cursors.as_ref(),
+            self.directed.as_deref(),
+        );
     }
 
     /// Sends the current state to the session, which keeps it.

@@ -4,7 +4,7 @@ use super::table::{Occupant, OccupantClient};
 use super::xep_0421_occupant_ids::stamp;
 use crate::room::Room;
 use stentor_engine::{Effects, InjectedBugs, LogId};
-use stentor_entity_core::protocol::occupant_session::OccupantSignal;
+use stentor_entity_core::protocol::occupant_session::{OccupantSignal, OccupantWelcome};
 use stentor_entity_core::room_model::OccupantRole;
 use stentor_entity_core::stanza::xep_0045_status::with_codes;
 use stentor_xml::{Element, ElementBuilder};
@@ -143,13 +143,13 @@ impl Room {
     ) {
         let mut own = own.clone();
         if details.joining_client == Some(&client.jid) && client.session.id != 0 {
-            OccupantSignal::Welcome {
+            OccupantSignal::Welcome(OccupantWelcome {
                 session_id: client.session.id,
                 position: &self.ids.encode(details.history_after.unwrap_or(client.session.start)),
                 has_history: details.history_after.is_some(),
                 continues: details.continues,
                 presence_position: self.reported_presence_position(),
-            }
+            })
             .add_to(&mut own);
         } else {
             client.session.add_to(&mut own);
