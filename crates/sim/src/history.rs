@@ -122,6 +122,10 @@ impl TrackedMessage {
     }
 }
 
+fn is_error(stanza: &[u8]) -> bool {
+    stanza.windows(13).any(|part| part == b" type='error'")
+}
+
 impl MessageHistory {
     pub(crate) fn new(stores_messages: bool, offline_messages_max: usize) -> Self {
         Self {
@@ -246,10 +250,14 @@ impl MessageHistory {
         *self.connected.entry(user.jid().clone()).or_default() |= is_unmanaged;
     }
 
-    /// A message was sent to a stream without management.
+    /// A message, or its error, was sent to a stream without management.
     pub(crate) fn handed_over(&mut self, stanza: &[u8]) {
         let Some(id) = SimMessageId::find(stanza) else { return };
         let message = self.messages.entry(id).or_default();
+        if is_error(stanza) {
+            // The message was refused, so no client is owed it, even if its sender never reads the error.
+            message.awaited.clear();
+        }
         if message.is_kept_for_silent_client {
             message.record_handed_over(&self.connected);
         } else {
@@ -390,10 +398,9 @@ impl MessageHistory {
     fn on_entry_appended(&mut self, owner: EntityKey, at: LogId, value: &[u8]) {
         let Some(id) = SimMessageId::find(value) else { return };
         self.entries.insert((owner, at), id);
-        let is_error = value.windows(13).any(|part| part == b" type='error'");
         let message = self.message(id);
         message.entries += 1;
-        message.is_rejected |= is_error;
+        message.is_rejected |= is_error(value);
     }
 
     /// Checks after each step that every acknowledged message is in a log or was delivered.

@@ -42,6 +42,19 @@ fn check(observations: &[ClientObservation]) -> Option<String> {
 }
 
 #[test]
+fn ready_client_is_owed_a_message_unless_it_was_refused() {
+    let missed = Some("client 1 was ready for m:0:1: and never got it");
+    for (kind, violation) in [("chat", missed), ("error", None)] {
+        let mut history = MessageHistory::new(true, 1_000);
+        let id = SimMessageId { client: SENDER, n: 1 };
+        history.send(id, 1, account(0), account(0).to_jid(), vec![(RECEIVER, 1)], 0);
+        history.handed_over(format!("<message type='{kind}' id='{id}'/>").as_bytes());
+        history.check_final(false, |_, _| true);
+        assert_eq!(history.violation(), violation);
+    }
+}
+
+#[test]
 fn reordered_message_is_detected() {
     use ClientObservation::{Got, GotLate};
     assert_eq!(check(&[Got(1), Got(2), Got(3)]), None);
