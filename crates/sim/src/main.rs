@@ -1,5 +1,6 @@
 //! Runs the simulator, one seed after the other: `stentor-sim [--members N] [--calm] [--federated] [--devices]
-//! [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--seeds N] [--from N] [--seed N] [--trace]`.
+//! [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--mixed] [--seeds N] [--from N] [--seed N]
+//! [--trace]`.
 
 use std::process::ExitCode;
 use stentor_sim::{Coverage, SimOptions, run};
@@ -8,6 +9,7 @@ fn main() -> ExitCode {
     let mut from = 0;
     let mut count = 200;
     let mut members = None;
+    let mut is_mixed = false;
     let mut options = SimOptions::default();
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
@@ -49,6 +51,10 @@ fn main() -> ExitCode {
                 options.has_small_inboxes = true;
                 Some(())
             }
+            "--mixed" => {
+                is_mixed = true;
+                Some(())
+            }
             "--members" => {
                 number(arguments.next()).map(|number| members = Some(number.clamp(1, 16) as usize))
             }
@@ -62,7 +68,7 @@ fn main() -> ExitCode {
         };
         if taken.is_none() {
             eprintln!(
-                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--seeds N] [--from N] [--seed N] [--trace]"
+                "usage: stentor-sim [--members N] [--calm] [--federated] [--devices] [--listeners] [--scripts] [--upgrade] [--abandoned] [--small-inboxes] [--mixed] [--seeds N] [--from N] [--seed N] [--trace]"
             );
             return ExitCode::from(2);
         }
@@ -71,6 +77,7 @@ fn main() -> ExitCode {
     let mut coverage = Coverage::default();
     let mut failures = 0;
     for seed in from..from.saturating_add(count) {
+        let options = if is_mixed { options.mixed(seed) } else { options };
         match run(seed, options) {
             Ok(covered) => coverage.add(&covered),
             Err(failure) => {

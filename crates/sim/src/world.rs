@@ -64,6 +64,25 @@ impl Default for SimOptions {
     }
 }
 
+impl SimOptions {
+    /// Adds the features that the lowest bits of a seed select, so that 64 consecutive seeds have all combinations.
+    #[must_use]
+    pub fn mixed(mut self, seed: u64) -> Self {
+        let features = [
+            &mut self.has_devices,
+            &mut self.has_listeners,
+            &mut self.has_scripts,
+            &mut self.has_abandoned_logins,
+            &mut self.has_small_inboxes,
+            &mut self.has_upgrade,
+        ];
+        for (bit, is_on) in features.into_iter().enumerate() {
+            *is_on |= seed >> bit & 1 == 1;
+        }
+        self
+    }
+}
+
 /// A violated guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimFailure {
