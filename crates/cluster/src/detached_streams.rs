@@ -31,20 +31,6 @@ struct EndedStream {
     until: u64,
 }
 
-/// Why a session ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SessionEndReason {
-    /// The client closed the stream. It cannot be resumed.
-    Closed,
-    /// The connection was lost.
-    Lost,
-    /// The server ended it: its user entity requested that, and so knows of the end, or there was no capacity, or a
-    /// stream has failed that was silent or not resumable.
-    ByServer,
-    /// Any other stream has failed. It cannot be resumed.
-    Failed,
-}
-
 /// A local session that ends.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionEnd<'a> {
@@ -56,8 +42,8 @@ pub struct SessionEnd<'a> {
     pub attachment: &'a Attachment,
     /// The client's IP address.
     pub peer: Option<IpAddr>,
-    /// The reason.
-    pub reason: SessionEndReason,
+    /// How its stream has ended.
+    pub reason: StreamEnd,
 }
 
 impl DetachedStreams {
@@ -74,7 +60,7 @@ impl DetachedStreams {
         let mut attach = None;
         if attachments.is_pending(session.serial) {
             attach = attachment.attach(peer);
-        } else if reason == SessionEndReason::Lost
+        } else if reason == StreamEnd::Lost
             && table.members().len() > 1
             && attachment.stream().is_some()
             && let Some(FromSession::Attach(stream)) = attachment.attach(peer)
@@ -82,12 +68,7 @@ impl DetachedStreams {
             self.record_ended(now, user.clone(), session, *stream);
         }
         let attachment = attachment.number();
-        let end = match reason {
-            SessionEndReason::Lost | SessionEndReason::ByServer => StreamEnd::Lost,
-            SessionEndReason::Closed => StreamEnd::Closed,
-            SessionEndReason::Failed => StreamEnd::Failed,
-        };
-        let events = attach.into_iter().chain([FromSession::Detached { attachment, end }]);
+        let events = attach.into_iter().chain([FromSession::Detached { attachment, end: reason }]);
         events.map(move |event| EntityEvent::Session(session, event))
     }
 
@@ -266,11 +247,11 @@ mod tests {
             let before = moved(5 + 999, &mut streams);
             (events, before, moved(5 + 999, &mut streams))
         };
-        let lost = SessionEndReason::Lost;
+        let lost = StreamEnd::Lost;
         let none = PendingAttachments::default();
         assert_eq!(ends(1, lost, &none, &others), (vec!["detached"], 1, 0), "once");
         assert_eq!(ends(0, lost, &none, &others), (vec!["detached"], 0, 0), "it is over");
-        for reason in [SessionEndReason::Closed, SessionEndReason::ByServer] {
+        for reason in [StreamEnd::Closed, StreamEnd::Dismissed] {
             assert_eq!(ends(1, reason, &none, &others), (vec!["detached"], 0, 0), "{reason:?}");
         }
         assert_eq!(ends(1, lost, &none, &alone), (vec!["detached"], 0, 0), "nobody else is there");

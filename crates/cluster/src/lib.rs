@@ -26,7 +26,7 @@ mod peer;
 mod slots;
 
 pub use coordinator::{CoordinatorAction, GossipHint, MembershipEnd, RegisterRequestKind, SlotCoordinator};
-pub use detached_streams::{SessionEnd, SessionEndReason};
+pub use detached_streams::SessionEnd;
 pub use gossip::{Gossip, GossipCipher, GossipConfig, GossipError, GossipEvent, GossipKeys, GossipOutput};
 pub use peer::PeerMessage;
 pub use slots::{RouteDecision, SlotChanges, SlotRouter};

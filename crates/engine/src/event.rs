@@ -223,12 +223,25 @@ pub enum FromSession {
 /// How the stream of a session has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamEnd {
-    /// The connection was lost. A resumable stream waits for its client.
+    /// The connection was lost. A resumable stream waits for its client, also if its user moves at this moment.
     Lost,
-    /// The client closed the stream, and so needs no more responses.
+    /// The server dismissed the session: its user asked for that, a gate refused its event, or its login was revoked. A
+    /// resumable stream waits only if its user still has it.
+    Dismissed,
+    /// The client closed the stream, and so has read its messages and needs no more responses.
     Closed,
     /// The server sent a stream error. The stream cannot be resumed, and its client may have missed anything.
     Failed,
+}
+
+impl StreamEnd {
+    /// True if a resumable stream waits for its client after this end.
+    pub fn allows_resumption(self) -> bool {
+        match self {
+            Self::Lost | Self::Dismissed => true,
+            Self::Closed | Self::Failed => false,
+        }
+    }
 }
 
 /// A message from a user to a session.

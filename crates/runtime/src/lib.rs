@@ -65,7 +65,6 @@ pub use removals::RemovalHandler;
 pub use request_relay::{RelayError, RelayHandler};
 pub use socket::MovableSocket;
 pub use start::{ClusterMembership, KeyDeriver, Runtime, RuntimeHandle, RuntimeShared, RuntimeStartError};
-pub use stentor_cluster::SessionEndReason;
 pub use stentor_cluster::arbiter::{ArbiterReport, ToMember};
 pub use stentor_entity_core::account_model::invitations::invitation_id;
 pub use stentor_entity_core::scripts::ScriptHook;

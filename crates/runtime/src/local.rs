@@ -19,12 +19,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
+use stentor_cluster::SessionEnd;
 use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
 use stentor_cluster::wire::EventSource;
-use stentor_cluster::{SessionEnd, SessionEndReason};
 use stentor_engine::{
     Attachment, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, MemberId, Now, QueryResult,
-    SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, WriteSet,
+    SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_store::{QueryRequest, WriteCork};
 
@@ -190,7 +190,7 @@ pub fn on_session_end(
     user: &EntityKey,
     attachment: &Attachment,
     peer: Option<IpAddr>,
-    reason: SessionEndReason,
+    reason: StreamEnd,
 ) {
     with(|local| {
         local.decide().on_session_end(SessionEnd { session, user, attachment, peer, reason });

@@ -14,10 +14,11 @@ use crate::remote_cluster::RemoteCluster;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use stentor_cluster::RegisterRequestKind;
 use stentor_cluster::arbiter::arbiter_of;
-use stentor_cluster::{RegisterRequestKind, SessionEndReason};
 use stentor_engine::{
-    Attachment, EntityEvent, EntityKey, Epoch, LogId, MemberId, Now, RegistryResponse, Slot, StreamId,
+    Attachment, EntityEvent, EntityKey, Epoch, LogId, MemberId, Now, RegistryResponse, Slot, StreamEnd,
+    StreamId,
 };
 use stentor_store::{OwnerList, PreloadReason, SimulatedDisk};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
@@ -154,7 +155,7 @@ pub(crate) struct SimContext {
     /// The events that a session has just sent, with their receivers.
     pub session_events: Vec<(EntityKey, EntityEvent)>,
     /// The session that has just ended: its user, its attachment, and the reason.
-    pub ended: Option<(EntityKey, Attachment, SessionEndReason)>,
+    pub ended: Option<(EntityKey, Attachment, StreamEnd)>,
     /// Set if clients use carbons and a node.
     pub devices: Option<crate::devices::DeviceChecker>,
     /// Set if accounts have a webhook, push and groups.

@@ -7,9 +7,8 @@ mod attaching;
 use crate::context::{FromClient, FromServer, SimContext, SimEvent};
 use crate::queue::SimEndpoint;
 use std::collections::VecDeque;
-use stentor_cluster::SessionEndReason;
 use stentor_engine::{
-    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, Slot, ToSession,
+    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, Slot, StreamEnd, ToSession,
 };
 
 /// Sent stanzas after which the user entity gets a report.
@@ -280,7 +279,7 @@ impl SimSession {
             ToSession::Reattach => self.attach(sim),
             ToSession::End(_) => {
                 sim.coverage.replaced += 1;
-                self.detach(SessionEndReason::ByServer, sim);
+                self.detach(StreamEnd::Dismissed, sim);
                 self.end(sim);
             }
         }
@@ -305,7 +304,7 @@ impl SimSession {
             self.write(FromServer::Acknowledge(handled), sim);
         }
         if self.is_closing {
-            self.detach(SessionEndReason::Closed, sim);
+            self.detach(StreamEnd::Closed, sim);
             self.end(sim);
         }
     }
@@ -325,12 +324,12 @@ impl SimSession {
     /// The connection is lost, or counts as lost.
     pub(crate) fn on_connection_lost(&mut self, sim: &mut SimContext) {
         if !self.is_over {
-            self.detach(SessionEndReason::Lost, sim);
+            self.detach(StreamEnd::Lost, sim);
             self.end(sim);
         }
     }
 
-    fn detach(&mut self, reason: SessionEndReason, sim: &mut SimContext) {
+    fn detach(&mut self, reason: StreamEnd, sim: &mut SimContext) {
         if let Some(attachment) = self.attachment.take() {
             self.was_managed = attachment.is_managed();
             sim.ended = Some((self.user.clone(), attachment, reason));

@@ -9,11 +9,13 @@ use bytes::{Buf, Bytes, BytesMut};
 pub enum WireVersion {
     /// Version 2. Version 1 had several forms under one number, so this program does not speak it.
     V2,
+    /// Version 3. It only adds the end of a failed stream.
+    V3,
 }
 
 impl WireVersion {
     /// The lowest and highest version of this program, as in [`stentor_engine::MemberInfo::wire_versions`].
-    pub const RANGE: (u16, u16) = (2, 2);
+    pub const RANGE: (u16, u16) = (2, 3);
 
     /// The highest version that both this program and a member with this range have. `None` if they have none in
     /// common.
@@ -26,12 +28,13 @@ impl WireVersion {
     }
 
     fn from_byte(byte: u8) -> Option<Self> {
-        (byte == 2).then_some(Self::V2)
+        [Self::V2, Self::V3].into_iter().find(|version| version.byte() == byte)
     }
 
     pub(super) fn byte(self) -> u8 {
         match self {
             Self::V2 => 2,
+            Self::V3 => 3,
         }
     }
 }
@@ -130,9 +133,11 @@ impl EncodedFrame {
     /// The frame as its receiver gets it.
     pub fn into_frame(self) -> Frame {
         let kind = self.kind();
+        let version = self.bytes.get(HEADER_BYTES - 2).copied().and_then(WireVersion::from_byte);
+        let version = version.expect("the constructor has written a version");
         let mut body = self.bytes;
         body.advance(HEADER_BYTES.min(body.len()));
-        Frame { version: WireVersion::V2, kind, body }
+        Frame { version, kind, body }
     }
 
     fn kind(&self) -> u8 {

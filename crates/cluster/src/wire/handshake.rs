@@ -82,7 +82,7 @@ impl ControlFrame {
 
     pub(crate) fn decode(frame: &Frame) -> Result<Self, WireError> {
         match frame.version {
-            WireVersion::V2 => v2::decode_control(frame.kind, &frame.body),
+            WireVersion::V2 | WireVersion::V3 => v2::decode_control(frame.kind, &frame.body),
         }
     }
 }

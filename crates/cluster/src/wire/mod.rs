@@ -30,7 +30,7 @@ pub use payload::{EventSource, FramePayload, OutboundFanout, RelayFanout};
 /// large for a frame.
 pub fn encode(version: WireVersion, frame_payload: &FramePayload) -> Result<EncodedFrame, WireError> {
     match version {
-        WireVersion::V2 => v2::encode(frame_payload),
+        WireVersion::V2 | WireVersion::V3 => v2::encode(version, frame_payload),
     }
 }
 
@@ -42,7 +42,7 @@ impl Frame {
     /// the sender.
     pub fn decode(&self) -> Result<FramePayload, WireError> {
         match self.version {
-            WireVersion::V2 => v2::decode(self.kind, &self.body),
+            WireVersion::V2 | WireVersion::V3 => v2::decode(self.kind, &self.body),
         }
     }
 }

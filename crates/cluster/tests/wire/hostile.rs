@@ -53,7 +53,7 @@ fn frame_with_invalid_length_is_refused() {
 
 #[test]
 fn unknown_version_or_kind_is_refused() {
-    for version in [0, 1, 3, 255] {
+    for version in [0, 1, 4, 255] {
         assert_eq!(read(&header(2, version, 0x81)), Err(WireError::UnknownVersion(version)));
     }
     let mut unknown = 0;

@@ -4,8 +4,10 @@ use crate::samples::carried;
 use bytes::{BufMut, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use stentor_cluster::wire::{Frame, LinkHello, ReceivedCounts, WireError, WireVersion, encode};
-use stentor_engine::{EntityEvent, EntityKey, MemberId};
+use stentor_cluster::wire::{
+    EventSource, Frame, FramePayload, LinkHello, ReceivedCounts, WireError, WireVersion, encode,
+};
+use stentor_engine::{EntityEvent, EntityKey, Epoch, FromSession, MemberId, SessionKey, StreamEnd};
 use stentor_xmpp::BareJid;
 
 proptest! {
@@ -43,14 +45,32 @@ proptest! {
 }
 
 #[test]
+fn failed_stream_never_arrives_as_closed() {
+    for (version, expected) in [(WireVersion::V2, StreamEnd::Lost), (WireVersion::V3, StreamEnd::Failed)] {
+        let detached = |end| FramePayload::Event {
+            source: EventSource::Member,
+            target: EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap()),
+            epoch: Epoch(1),
+            event: EntityEvent::Session(
+                SessionKey { member: MemberId(1), arbiter: 0, serial: 1 },
+                FromSession::Detached { attachment: 1, end },
+            ),
+        };
+        let frame = encode(version, &detached(StreamEnd::Failed)).unwrap().into_frame();
+        assert_eq!(frame.version, version);
+        assert_eq!(format!("{:?}", frame.decode().unwrap()), format!("{:?}", detached(expected)));
+    }
+}
+
+#[test]
 fn internal_events_cannot_be_encoded() {
     for event in
         [EntityEvent::Timer(1), EntityEvent::Rows(1, Vec::new()), EntityEvent::KeysDerived(1, Err("".into()))]
     {
-        let payload = stentor_cluster::wire::FramePayload::Event {
-            source: stentor_cluster::wire::EventSource::Member,
+        let payload = FramePayload::Event {
+            source: EventSource::Member,
             target: EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap()),
-            epoch: stentor_engine::Epoch(1),
+            epoch: Epoch(1),
             event,
         };
         assert_eq!(encode(WireVersion::V2, &payload), Err(WireError::NotCarried));
@@ -80,10 +100,10 @@ fn greeting_is_read_byte_by_byte() {
 fn common_protocol_version_is_found() {
     let check = |range, expected| assert_eq!(WireVersion::common(range), expected, "{range:?}");
     check((2, 2), Some(WireVersion::V2));
-    check((1, 9), Some(WireVersion::V2));
+    check((1, 9), Some(WireVersion::V3));
     check((0, 2), Some(WireVersion::V2));
     check((1, 1), None);
-    check((3, 4), None);
+    check((4, 5), None);
     check((0, 0), None);
     check((3, 1), None);
 }

@@ -14,7 +14,7 @@ use crate::protocol::InternalElement;
 use crate::protocol::rooms::MessageAuthor;
 use crate::{Hosts, timeouts};
 use std::collections::VecDeque;
-use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey, StreamEnd};
+use stentor_engine::{Effects, EntityCommand, EntityEvent, FromSession, Now, SessionKey};
 use stentor_xmpp::{Jid, MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind};
 
 /// Stanzas of one other sender that wait behind its first, in addition to as many as its outbox can have. So none of its
@@ -141,7 +141,7 @@ impl ParkedQueue {
             (Some(client), EntityEvent::Session(session, event)) if client.session == *session => match event
             {
                 Inbound { .. } | HandledLocally { .. } | EnableManagement { .. } | AckRequest { .. } => true,
-                Detached { end, .. } => !(client.is_resumable && *end == StreamEnd::Lost),
+                Detached { end, .. } => !(client.is_resumable && end.allows_resumption()),
                 _ => false,
             },
             (Some(_), _) => false,

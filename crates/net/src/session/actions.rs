@@ -7,8 +7,8 @@ use actix::fut::{ActorFutureExt, wrap_future};
 use actix::{AsyncContext, Context};
 use std::time::{Duration, Instant};
 use stentor_auth::LoginRefusal;
-use stentor_engine::{AttachRequest, EntityKey, StreamId};
-use stentor_runtime::{RuntimeCounter, SessionEndReason};
+use stentor_engine::{AttachRequest, EntityKey, StreamEnd, StreamId};
+use stentor_runtime::RuntimeCounter;
 use stentor_stream::{
     ClientStreamAction, ClientStreamProgress, PostponeReason, StreamDeadline, limits as stream_limits,
 };
@@ -319,7 +319,7 @@ impl Session {
 
     /// Closes the server's stream.
     pub(super) fn close(&mut self) {
-        self.detach(SessionEndReason::Closed);
+        self.detach(StreamEnd::Failed);
         if let Some(stream) = &mut self.stream {
             stream.close(&mut self.output);
             self.needs_poll = true;
@@ -329,7 +329,7 @@ impl Session {
 
     /// Ends the session, because both streams are closed or one has failed.
     fn end(&mut self) {
-        self.detach(SessionEndReason::Closed);
+        self.detach(StreamEnd::Failed);
         if self.phase == ConnectionPhase::Open {
             self.phase = ConnectionPhase::Flushing;
             self.set_timer(stream_limits::CLOSE_TIMEOUT, token::CLOSE);

@@ -37,8 +37,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
-use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, ToSession};
-use stentor_runtime::{SessionEndReason, SessionMessage};
+use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamEnd, ToSession};
+use stentor_runtime::SessionMessage;
 use stentor_stream::rfc_6455::WebSocketCodec;
 use stentor_stream::{ByteRateLimiter, ClientStream, ConnectionKind};
 use stentor_xmpp::{BareJid, Stanza, StreamCondition};
@@ -310,7 +310,7 @@ impl Session {
     /// Handles a connection that is lost, or counts as lost. The user keeps a resumable stream that was not closed.
     fn on_connection_lost(&mut self) {
         self.phase = ConnectionPhase::Closed;
-        self.detach(SessionEndReason::Lost);
+        self.detach(StreamEnd::Lost);
     }
 
     /// Treats the connection as lost, but shuts TLS down properly. A client would take a truncation for an attack.
@@ -330,18 +330,11 @@ impl Session {
         }
     }
 
-    fn detach(&mut self, reason: SessionEndReason) {
+    /// Tells the user that the stream has ended. It counts as closed only if the client has closed it, because the user
+    /// takes that as proof that the client has read its messages and responses.
+    fn detach(&mut self, reason: StreamEnd) {
         if let Some(attachment) = self.attachment.take() {
-            let reason = match reason {
-                _ if self.is_closing => SessionEndReason::Closed,
-                // The user takes a closed stream as proof that its client has read its messages and responses. A stream
-                // error, such as that of a shutdown, proves nothing.
-                SessionEndReason::Closed if attachment.is_silent() || attachment.stream().is_none() => {
-                    SessionEndReason::ByServer
-                }
-                SessionEndReason::Closed => SessionEndReason::Failed,
-                reason => reason,
-            };
+            let reason = if self.is_closing { StreamEnd::Closed } else { reason };
             if let (Some(session), Some(user)) = (self.key, &self.user) {
                 stentor_runtime::on_session_end(session, user, &attachment, Some(self.address), reason);
             }
@@ -366,7 +359,7 @@ impl Session {
     }
 
     fn detach_and_end(&mut self) {
-        self.detach(SessionEndReason::Closed);
+        self.detach(StreamEnd::Failed);
         self.phase = ConnectionPhase::Closed;
     }
 
@@ -406,7 +399,7 @@ impl Actor for Session {
 
     fn stopped(&mut self, _: &mut Self::Context) {
         self.end_login();
-        self.detach(SessionEndReason::Lost);
+        self.detach(StreamEnd::Lost);
         if let Some(key) = self.key {
             stentor_runtime::remove_session(key);
         }

@@ -13,8 +13,8 @@ use actix::{AsyncContext, Context};
 use std::pin::Pin;
 use std::time::Duration;
 use stentor_auth::CredentialLookup;
-use stentor_engine::ToSession;
-use stentor_runtime::{AccessVersion, LoginRecords, SessionEndReason};
+use stentor_engine::{StreamEnd, ToSession};
+use stentor_runtime::{AccessVersion, LoginRecords};
 use stentor_stream::PostponeReason;
 use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
@@ -78,7 +78,7 @@ impl Session {
             match verdict {
                 Ok(()) => session.on_user_message(grant),
                 Err(error) => {
-                    session.detach(SessionEndReason::ByServer);
+                    session.detach(StreamEnd::Dismissed);
                     session.fail(error);
                 }
             }

@@ -1,8 +1,8 @@
 //! Handles the user's messages to its session.
 
 use super::{ConnectionPhase, Session, token};
-use stentor_engine::{Attachment, ToSession};
-use stentor_runtime::{RuntimeCounter, SessionEndReason};
+use stentor_engine::{Attachment, StreamEnd, ToSession};
+use stentor_runtime::RuntimeCounter;
 use stentor_stream::SmEnabledResponse;
 use stentor_xmpp::StanzaCondition;
 
@@ -50,7 +50,7 @@ impl Session {
             ToSession::End(error) => {
                 // Usually the user entity has already removed the attachment. It has not if it or its gate refused an
                 // event.
-                self.detach(SessionEndReason::ByServer);
+                self.detach(StreamEnd::Dismissed);
                 self.fail(error);
             }
             ToSession::Attached { attachment, .. } => self.on_attached(attachment),

@@ -3,7 +3,7 @@
 use super::{ConnectionPhase, Session, token};
 use crate::limits::WEBSOCKET_PING_INTERVAL;
 use std::time::Duration;
-use stentor_runtime::SessionEndReason;
+use stentor_engine::StreamEnd;
 use stentor_stream::limits::CLOSE_TIMEOUT;
 use stentor_stream::rfc_6455::WebSocketCloseCode;
 
@@ -34,7 +34,7 @@ impl Session {
             return;
         }
         // RFC 7395 3.6: a stream that was not closed can be resumed. This happens when a page is reloaded.
-        self.detach(SessionEndReason::Lost);
+        self.detach(StreamEnd::Lost);
         self.phase = ConnectionPhase::Flushing;
         self.set_timer(CLOSE_TIMEOUT, token::CLOSE);
     }

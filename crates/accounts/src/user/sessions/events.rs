@@ -99,7 +99,7 @@ impl User {
     fn ending_resource(&self, session: SessionKey, end: StreamEnd) -> Option<usize> {
         self.resources.iter().position(|resource| {
             let is_resumable = resource.management.as_ref().is_some_and(|management| management.is_resumable);
-            resource.session == Some(session) && !(end == StreamEnd::Lost && is_resumable)
+            resource.session == Some(session) && !(end.allows_resumption() && is_resumable)
         })
     }
 
@@ -320,7 +320,7 @@ impl User {
         }
         let Some(resource) = self.resources.get_mut(index) else { return };
         match &resource.management {
-            Some(management) if end == StreamEnd::Lost && management.is_resumable => {
+            Some(management) if end.allows_resumption() && management.is_resumable => {
                 resource.session = None;
                 self.await_resumption(now, index, now.unix, effects);
                 self.share_stranded(StrandedScope::ToAccount, effects);

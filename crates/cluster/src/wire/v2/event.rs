@@ -1,7 +1,7 @@
 //! The encoding of events between entities.
 
-use super::super::WireError;
 use super::super::codec::{FrameReader, FrameWriter};
+use super::super::{WireError, WireVersion};
 use super::address::to_entity;
 use super::error::{get_stanza_error, put_stanza_error};
 use super::{from_session, get_stanza, handover, kind, operator, put_stanza};
@@ -44,9 +44,9 @@ pub(super) fn bytes(event: &EntityEvent) -> usize {
     }
 }
 
-pub(super) fn put(event: &EntityEvent, writer: &mut FrameWriter) -> Result<(), WireError> {
+pub(super) fn put(wire: WireVersion, event: &EntityEvent, writer: &mut FrameWriter) -> Result<(), WireError> {
     match event {
-        EntityEvent::Session(key, message) => from_session::put(*key, message, writer),
+        EntityEvent::Session(key, message) => from_session::put(wire, *key, message, writer),
         EntityEvent::Forward(ForwardedStanza { name, previous, stanza }) => {
             let (kind, sender) = name.sender.parts();
             writer.put(&WireForwardId { kind, sender, id: name.id.0, previous: previous.map(|id| id.0) });

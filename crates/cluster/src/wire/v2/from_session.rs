@@ -1,7 +1,7 @@
 //! The encoding of messages from sessions to their users.
 
-use super::super::WireError;
 use super::super::codec::{FrameReader, FrameWriter};
+use super::super::{WireError, WireVersion};
 use super::address::{self, WireIpAddress};
 use super::{get_stanza, handover, put_stanza};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,8 @@ const FLUSHED: u8 = 8;
 const ABORTED: u8 = 9;
 const DETACHED: u8 = 10;
 const ATTACH: u8 = 11;
+/// From version 3 on.
+const FAILED: u8 = 12;
 
 #[derive(Serialize, Deserialize)]
 struct FromSessionHeader {
@@ -85,9 +87,9 @@ struct WireDetach {
     resumable: bool,
 }
 
-pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut FrameWriter) {
+pub(super) fn put(wire: WireVersion, session: SessionKey, message: &FromSession, writer: &mut FrameWriter) {
     let address::WireSessionKey { member, arbiter, serial } = address::session(session);
-    writer.put(&FromSessionHeader { member, arbiter, serial, tag: tag(message) });
+    writer.put(&FromSessionHeader { member, arbiter, serial, tag: tag(wire, message) });
     match message {
         FromSession::Bind { resource, peer: address } => {
             writer.put(&WireBind { resource, peer: WireIpAddress::from_address(*address) })
@@ -125,14 +127,14 @@ pub(super) fn put(session: SessionKey, message: &FromSession, writer: &mut Frame
         }
         FromSession::Attach(attach) => handover::put_attach(attach, writer),
         FromSession::Aborted => {}
-        // This version of the wire reports a failed stream as closed. A shutdown fails only streams whose users are here.
+        // In version 2 a failed stream counts as lost, because a closed one would prove that its client has read everything.
         FromSession::Detached { attachment, end } => {
-            writer.put(&WireDetach { attachment: *attachment, resumable: *end == StreamEnd::Lost });
+            writer.put(&WireDetach { attachment: *attachment, resumable: *end != StreamEnd::Closed });
         }
     }
 }
 
-fn tag(message: &FromSession) -> u8 {
+fn tag(wire: WireVersion, message: &FromSession) -> u8 {
     match message {
         FromSession::Bind { .. } => BIND,
         FromSession::Resume { .. } => RESUME,
@@ -144,6 +146,7 @@ fn tag(message: &FromSession) -> u8 {
         FromSession::Flushed { .. } => FLUSHED,
         FromSession::Attach(_) => ATTACH,
         FromSession::Aborted => ABORTED,
+        FromSession::Detached { end: StreamEnd::Failed, .. } if wire >= WireVersion::V3 => FAILED,
         FromSession::Detached { .. } => DETACHED,
     }
 }
@@ -186,12 +189,14 @@ pub(super) fn get(reader: &mut FrameReader<'_>) -> Result<(SessionKey, FromSessi
         }
         ATTACH => FromSession::Attach(Box::new(handover::get_attach(reader)?)),
         ABORTED => FromSession::Aborted,
-        DETACHED => {
+        DETACHED | FAILED => {
             let WireDetach { attachment, resumable } = reader.get()?;
-            FromSession::Detached {
-                attachment,
-                end: if resumable { StreamEnd::Lost } else { StreamEnd::Closed },
-            }
+            let end = match (tag, resumable) {
+                (FAILED, _) => StreamEnd::Failed,
+                (_, true) => StreamEnd::Lost,
+                (_, false) => StreamEnd::Closed,
+            };
+            FromSession::Detached { attachment, end }
         }
         _ => return Err(WireError::Malformed("nothing that a session says")),
     };

@@ -1,5 +1,5 @@
-//! Version 2 of the format. The structs in here are frozen: their bytes never change, and a test compares them with a
-//! file. An addition needs another kind or another version.
+//! Versions 2 and 3 of the format. The structs in here are frozen: their bytes never change, and a test compares them
+//! with a file. An addition needs another kind or another version.
 
 mod address;
 mod control;
@@ -40,17 +40,17 @@ struct WireRpcMessage<'a> {
     body: RawBytes<'a>,
 }
 
-pub(super) fn encode(frame_payload: &FramePayload) -> Result<EncodedFrame, WireError> {
+pub(super) fn encode(wire: WireVersion, frame_payload: &FramePayload) -> Result<EncodedFrame, WireError> {
     let (writer, kind) = match frame_payload {
         FramePayload::Event { source, target, epoch, event } => {
             let kind = event_kind(event)?;
             let writer = FrameWriter::new(OVERHEAD_BYTES + event::bytes(event));
-            (put_event(writer, *source, target, *epoch, event)?, kind)
+            (put_event(wire, writer, *source, target, *epoch, event)?, kind)
         }
         FramePayload::Returned { source, target, epoch, event, version } => {
             let mut writer = FrameWriter::new(OVERHEAD_BYTES + event::bytes(event));
             writer.put(&(*version, event_kind(event)?));
-            (put_event(writer, *source, target, *epoch, event)?, kind::RETURNED)
+            (put_event(wire, writer, *source, target, *epoch, event)?, kind::RETURNED)
         }
         FramePayload::RelayFanout(relays) => (fanout::put_relays(relays), kind::RELAYS),
         FramePayload::Session { source, session: key, message } => {
@@ -70,7 +70,7 @@ pub(super) fn encode(frame_payload: &FramePayload) -> Result<EncodedFrame, WireE
         FramePayload::Request { id, body } => (put_rpc_message(*id, body), kind::REQUEST),
         FramePayload::Response { id, body } => (put_rpc_message(*id, body), kind::RESPONSE),
     };
-    writer.finish(WireVersion::V2, kind)
+    writer.finish(wire, kind)
 }
 
 pub(super) fn decode(kind: u8, body: &[u8]) -> Result<FramePayload, WireError> {
@@ -165,6 +165,7 @@ fn check_kind(kind: u8, own: u8) -> Result<(), WireError> {
 }
 
 fn put_event(
+    wire: WireVersion,
     mut writer: FrameWriter,
     source: super::EventSource,
     target: &EntityKey,
@@ -174,7 +175,7 @@ fn put_event(
     writer.put(&WireSource::from_source(source));
     let (kind, text) = target.parts();
     writer.put(&WireTarget { kind, text, epoch: epoch.0 });
-    event::put(event, &mut writer)?;
+    event::put(wire, event, &mut writer)?;
     Ok(writer)
 }
 

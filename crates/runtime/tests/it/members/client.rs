@@ -3,9 +3,10 @@
 use super::pair::PairedMember;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message};
 use stentor_engine::{
-    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, StreamId, ToSession,
+    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, StreamEnd, StreamId,
+    ToSession,
 };
-use stentor_runtime::{SessionEndReason, SessionMessage};
+use stentor_runtime::SessionMessage;
 use stentor_xmpp::{BareJid, Stanza, StanzaCounter};
 use tokio::sync::mpsc;
 
@@ -188,7 +189,7 @@ impl Handler<DropConnection> for SessionStubActor {
     fn handle(&mut self, _: DropConnection, context: &mut Self::Context) {
         let attachment = self.attachment.as_ref().expect("it has a resource");
         let session = self.key.expect("it has started");
-        stentor_runtime::on_session_end(session, &self.user, attachment, None, SessionEndReason::Lost);
+        stentor_runtime::on_session_end(session, &self.user, attachment, None, StreamEnd::Lost);
         stentor_runtime::remove_session(session);
         context.stop();
     }
