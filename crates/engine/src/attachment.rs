@@ -185,11 +185,6 @@ impl Attachment {
         }
     }
 
-    /// True if all received stanzas are confirmed, so that an `<a/>` covers all of them.
-    pub fn is_confirmed(&self) -> bool {
-        self.confirmed == self.received
-    }
-
     /// `<enable/>` was read, so later stanzas are counted. `None` if there was an earlier one.
     pub fn enable(&mut self, stream: StreamId, resume: bool, max: Option<u32>) -> Option<FromSession> {
         if self.pending_enable.is_none() && self.managed.is_none() {

@@ -35,9 +35,8 @@ fn stanzas_are_counted_from_enabling_management() {
     assert_eq!(attachment.handled(), StanzaCounter(0));
     attachment.confirmed(3);
     assert_eq!(attachment.handled(), StanzaCounter(1));
-    assert!(!attachment.is_confirmed());
     attachment.confirmed(4);
-    assert!(attachment.is_confirmed());
+    assert_eq!(attachment.handled(), StanzaCounter(2));
 }
 
 #[test]
