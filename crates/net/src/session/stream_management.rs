@@ -21,23 +21,57 @@ pub(super) struct AckState {
     in_flight_since: Option<Duration>,
     /// The number of queries to the user entity that have no response yet.
     pending_queries: u32,
-    /// True if the client has not yet responded to the server's last `<r/>`.
-    is_requested: bool,
-    /// When the last `<r/>` was sent.
-    requested_at: Option<Duration>,
+    /// The state of the server's last `<r/>`.
+    request: AckRequestState,
     /// When the `<r/>`s so far would have ended, at one for each [`ACK_REQUEST_DELAY`].
     paced_until: Duration,
     /// True if a message was sent since the last `<r/>`.
     has_unrequested_message: bool,
-    /// True if the last `<a/>` acknowledged nothing new, and no stanza was sent since. A client that counts too few
-    /// stanzas, as xmpp.js 0.14 does, would otherwise get the next `<r/>` at once, without end.
-    is_stalled: bool,
     /// True if a timer for the next `<r/>` is set.
     is_timer_set: bool,
-    /// True if anything was received since the last `<r/>`.
-    has_received_input: bool,
-    /// True if the response to the last `<r/>` was found missing, and the session has read once more since.
-    is_suspect: bool,
+}
+
+/// The state of the server's last `<r/>`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum AckRequestState {
+    /// It has its `<a/>`, or none was sent.
+    #[default]
+    Answered,
+    /// Its `<a/>` acknowledged nothing new, and no stanza was sent since. A client that counts too few stanzas, as
+    /// xmpp.js 0.14 does, would otherwise get the next `<r/>` at once, without end.
+    AnsweredWithoutProgress,
+    /// It was sent at this time, and nothing was received since.
+    Sent(Duration),
+    /// It has timed out, and the session reads once more. On a busy arbiter the timer can overtake input that came in time.
+    Overdue,
+    /// It has no `<a/>` yet, but other input has shown that the client is connected.
+    ClientAlive,
+}
+
+impl AckRequestState {
+    /// True if its `<a/>` is awaited.
+    fn is_pending(self) -> bool {
+        match self {
+            Self::Answered | Self::AnsweredWithoutProgress => false,
+            Self::Sent(_) | Self::Overdue | Self::ClientAlive => true,
+        }
+    }
+
+    /// Records that the client is connected.
+    fn on_input(&mut self) {
+        if self.is_pending() {
+            *self = Self::ClientAlive;
+        }
+    }
+
+    /// True if it was sent at least `timeout` ago, and nothing was received since.
+    fn is_timed_out(self, now: Duration, timeout: Duration) -> bool {
+        match self {
+            Self::Sent(at) => now.saturating_sub(at) >= timeout,
+            Self::Overdue => true,
+            Self::Answered | Self::AnsweredWithoutProgress | Self::ClientAlive => false,
+        }
+    }
 }
 
 /// When to send an `<r/>`.
@@ -64,12 +98,13 @@ impl AckState {
             self.has_unrequested_message = false;
             return AckRequestTiming::Not;
         }
-        if self.is_requested {
+        if self.request.is_pending() {
             return AckRequestTiming::Not;
         }
         let is_within_burst =
             self.paced_until + ACK_REQUEST_DELAY <= now + ACK_REQUEST_DELAY * ACK_REQUEST_BURST;
-        let has_many = unacknowledged >= UNREQUESTED_MAX && !self.is_stalled;
+        let has_many =
+            unacknowledged >= UNREQUESTED_MAX && self.request != AckRequestState::AnsweredWithoutProgress;
         if has_many || (self.has_unrequested_message && is_within_burst) {
             return AckRequestTiming::Now;
         }
@@ -81,19 +116,10 @@ impl AckState {
     }
 
     fn record_request(&mut self, now: Duration) {
-        self.is_requested = true;
-        self.requested_at = Some(now);
+        self.request = AckRequestState::Sent(now);
         self.paced_until =
             (self.paced_until.max(now) + ACK_REQUEST_DELAY).min(now + ACK_REQUEST_DELAY * ACK_REQUEST_BURST);
         self.has_unrequested_message = false;
-        self.has_received_input = false;
-        self.is_suspect = false;
-    }
-
-    /// True if the last `<r/>` was sent at least `timeout` ago, and nothing was received since.
-    fn is_timed_out(&self, now: Duration, timeout: Duration) -> bool {
-        let is_late = self.requested_at.is_some_and(|at| now.saturating_sub(at) >= timeout);
-        self.is_requested && !self.has_received_input && is_late
     }
 }
 
@@ -150,7 +176,7 @@ impl Session {
 
     /// Handles an `<a/>`.
     pub(super) fn on_ack(&mut self, h: StanzaCounter) {
-        self.acks.is_requested = false;
+        self.acks.request = AckRequestState::Answered;
         let Some(attachment) = &mut self.attachment else { return };
         let (before, _) = attachment.unacknowledged();
         if let Err(error) = attachment.on_ack(h) {
@@ -159,7 +185,9 @@ impl Session {
             }
             return;
         }
-        self.acks.is_stalled = attachment.unacknowledged().0 == before;
+        if attachment.unacknowledged().0 == before {
+            self.acks.request = AckRequestState::AnsweredWithoutProgress;
+        }
         let attachment = attachment.number();
         self.send_to_user(FromSession::Acknowledged { attachment, h });
     }
@@ -168,7 +196,9 @@ impl Session {
     pub(super) fn count_sent(&mut self, stanza: &[u8]) {
         let metric = RuntimeCounter::sent(stanza);
         stentor_runtime::increment(metric, 1);
-        self.acks.is_stalled = false;
+        if self.acks.request == AckRequestState::AnsweredWithoutProgress {
+            self.acks.request = AckRequestState::Answered;
+        }
         self.acks.has_unrequested_message |= metric == RuntimeCounter::MessagesSent;
     }
 
@@ -188,7 +218,7 @@ impl Session {
     pub(super) fn on_ack_request_timer(&mut self) {
         self.acks.is_timer_set = false;
         let is_due = self.attachment.as_ref().is_some_and(|attached| attached.unacknowledged().0 > 0);
-        if is_due && !self.acks.is_requested && !self.can_defer_output() {
+        if is_due && !self.acks.request.is_pending() && !self.can_defer_output() {
             self.send_ack_request();
         }
     }
@@ -204,17 +234,18 @@ impl Session {
     /// Records that input was received.
     pub(super) fn record_input(&mut self) {
         self.liveness.input_received(uptime());
-        self.acks.has_received_input = true;
+        self.acks.request.on_input();
     }
 
     /// Closes the connection if the client did not react to an `<r/>` in time.
     pub(super) fn on_ack_timeout(&mut self) {
-        self.acks.has_received_input |= self.is_blocked_by_server();
+        if self.is_blocked_by_server() {
+            self.acks.request.on_input();
+        }
         // The timer may belong to an earlier `<r/>`.
-        if self.acks.is_timed_out(uptime(), self.limits.response_timeout) {
-            // On a busy arbiter the timer can overtake input that came in time.
-            if !self.acks.is_suspect {
-                self.acks.is_suspect = true;
+        if self.acks.request.is_timed_out(uptime(), self.limits.response_timeout) {
+            if self.acks.request != AckRequestState::Overdue {
+                self.acks.request = AckRequestState::Overdue;
                 self.set_timer(RECHECK_DELAY_MIN, token::ACK_TIMEOUT);
                 return;
             }
@@ -279,14 +310,14 @@ mod tests {
     fn few_messages_get_a_request_each_and_many_get_few() {
         let mut acks = with_message();
         for n in 0..ACK_REQUEST_BURST {
-            acks.is_requested = false;
+            acks.request = AckRequestState::Answered;
             acks.has_unrequested_message = true;
             assert_eq!(acks.request_timing(1, at(7)), AckRequestTiming::Now, "{n}");
             acks.record_request(at(7));
         }
         for n in 0..150 {
             // The client responds to each `<r/>` at once.
-            acks.is_requested = false;
+            acks.request = AckRequestState::Answered;
             acks.has_unrequested_message = true;
             assert_ne!(acks.request_timing(1, at(7 + 10 * n)), AckRequestTiming::Now, "{n}");
         }
@@ -295,7 +326,7 @@ mod tests {
 
     #[test]
     fn client_that_acknowledges_nothing_new_is_asked_again_only_later() {
-        let mut acks = AckState { is_stalled: true, ..AckState::default() };
+        let mut acks = AckState { request: AckRequestState::AnsweredWithoutProgress, ..AckState::default() };
         assert_eq!(acks.request_timing(UNREQUESTED_MAX, at(0)), AckRequestTiming::Later);
     }
 
@@ -309,11 +340,11 @@ mod tests {
     #[test]
     fn silence_after_a_request_times_out() {
         let mut ack_state = AckState::default();
-        assert!(!ack_state.is_timed_out(at(60), at(30)), "nobody asked");
+        assert!(!ack_state.request.is_timed_out(at(60), at(30)), "nobody asked");
         ack_state.record_request(at(60));
-        assert!(!ack_state.is_timed_out(at(89), at(30)));
-        assert!(ack_state.is_timed_out(at(90), at(30)));
-        ack_state.has_received_input = true;
-        assert!(!ack_state.is_timed_out(at(90), at(30)));
+        assert!(!ack_state.request.is_timed_out(at(89), at(30)));
+        assert!(ack_state.request.is_timed_out(at(90), at(30)));
+        ack_state.request.on_input();
+        assert!(!ack_state.request.is_timed_out(at(90), at(30)));
     }
 }
