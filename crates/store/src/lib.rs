@@ -59,6 +59,7 @@
 
 mod backend;
 mod check;
+mod commits;
 mod compression;
 mod directory;
 mod export;
@@ -68,6 +69,7 @@ mod fold;
 mod format;
 pub mod limits;
 mod memory;
+mod open;
 #[cfg(any(feature = "fjall", feature = "sled"))]
 mod ordered;
 mod outage;
@@ -93,12 +95,14 @@ pub use backend::{
     BatchLimits, LogSweeper, RejectedOwner, StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader,
     reject_orphans,
 };
+pub use commits::{CommitListener, CommitResult};
 pub use compression::fuzz_entry;
 pub use directory::{StoreDirectoryError, has_lost_rows, recorded_damage};
 pub use export::{EXPIRY_TIME_RECORD, ExportSummary, StoreExportError, export};
 pub use export_format::StoreSecret;
 pub use format::{FormatLevelError, StoreFormat, check_members, raise_old_store};
 pub use memory::{MemoryBackend, MemoryStore};
+pub use open::{StorageEngine, StoreConfig, StoreOpenError, open_backend};
 pub use outage::OutageLogger;
 pub use owner_index::skeleton::digest as skeleton_digest;
 pub use owner_index::{IndexEntry, OwnerList, PreloadReason};
@@ -108,7 +112,4 @@ pub use restore::{PreparedRestore, RestoreError, RestoreSummary, import, read_ex
 pub use row::{OwnedRow, RowOwner, StoredRow};
 pub use simulated_disk::SimulatedDisk;
 pub use standalone_lease::{StandaloneLease, StandaloneLeaseState, remove_stopped_standalone};
-pub use store::{
-    CommitListener, CommitResult, QueryRequest, StorageEngine, Store, StoreConfig, StoreOpenError, WriteCork,
-    open_backend,
-};
+pub use store::{QueryRequest, Store, WriteCork};

@@ -5,13 +5,14 @@
 //! throughput. After a burst, all readers but one of each kind close their connections.
 
 use crate::backend::StoreReader;
+use crate::commits::CommitNotifier;
 use crate::compression::decompress_results;
 use crate::limits::{
     IDLE_CONNECTION_TIMEOUT, LOOKUP_BATCH_INTERVAL, LOOKUP_BATCH_MAX, LOOKUP_BATCH_THRESHOLD,
     LOOKUP_ENTRIES_MAX, PACED_INTERVAL_PER_CORE, QUERIES_WAITING_MAX, READERS_BY_CORES, SEARCH_BATCH_MAX,
 };
 use crate::queue::{BoundedQueue, WakeReason};
-use crate::store::{CommitNotifier, QueryRequest, catch_panic};
+use crate::store::{QueryRequest, catch_panic};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,199 +1,25 @@
 //! The open store: one thread that writes, others that read, and the arbiters that get the results.
 
 use crate::backend::{StoreBackend, StoreError, StoreFailure, StoreMemory, StoreReader};
-use crate::directory::{StoreDirectory, StoreDirectoryError};
+use crate::commits::{CommitListener, CommitNotifier};
 use crate::export_format::StoreSecret;
 use crate::format::StoreFormat;
 use crate::limits::{SETS_WAITING_BYTES_MAX, SETS_WAITING_MAX};
-use crate::memory::MemoryBackend;
+use crate::open::{StoreConfig, StoreOpenError, open_backend};
 use crate::owner_index::{IndexEntry, OwnerList};
 use crate::queue::{BoundedQueue, EnqueueError};
 use crate::readers::ReaderPools;
-use crate::writer::{UnfinishedWrites, WriteOrigin, WriteSetQueue};
+use crate::writer::{WriteOrigin, WriteSetQueue};
 use crate::{compression, sweeper, writer};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, MutexGuard};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use stentor_engine::{
-    CommitError, EntityKey, Epoch, FormatLevel, GateError, Histogram, QueryResult, StoreQuery, StoreWrite,
-    WriteSet,
+    EntityKey, FormatLevel, GateError, Histogram, QueryResult, StoreQuery, StoreWrite, WriteSet,
 };
-
-/// The storage engine.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StorageEngine {
-    /// Plain memory. All data is lost when the process ends.
-    Memory,
-    /// A log-structured merge tree. This is the default.
-    #[default]
-    Fjall,
-    /// A page log.
-    Sled,
-}
-
-impl StorageEngine {
-    /// Its name in configuration, exports and the directory's marker.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Memory => "memory",
-            Self::Fjall => "fjall",
-            Self::Sled => "sled",
-        }
-    }
-}
-
-/// The settings of a store.
-#[derive(Clone, Debug)]
-pub struct StoreConfig {
-    /// The engine.
-    pub engine: StorageEngine,
-    /// The store's own directory, created with mode 0700; not used by [`StorageEngine::Memory`].
-    pub directory: PathBuf,
-    /// The size of the engine's cache of rows, in bytes. The default is for small servers. For larger ones, a tenth
-    /// of the process's memory is a good choice.
-    pub cache_bytes: u64,
-}
-
-impl StoreConfig {
-    /// The default settings.
-    pub fn new(engine: StorageEngine, directory: impl Into<PathBuf>) -> Self {
-        Self { engine, directory: directory.into(), cache_bytes: 64 * 1024 * 1024 }
-    }
-
-    /// The directory in which a restore builds the store, until it is complete.
-    pub(crate) fn draft_directory(&self) -> PathBuf {
-        // Without a trailing slash, which would put the draft inside the directory.
-        let mut name = self.directory.components().as_path().as_os_str().to_owned();
-        name.push(".importing");
-        PathBuf::from(name)
-    }
-
-    /// True if the directory is missing or has no files.
-    pub(crate) fn is_directory_empty(&self) -> bool {
-        !std::fs::read_dir(&self.directory).is_ok_and(|mut files| files.next().is_some())
-    }
-}
-
-/// Why a store was not opened.
-#[derive(Debug, thiserror::Error)]
-pub enum StoreOpenError {
-    /// This program was built without the engine.
-    #[error(
-        "this program was built without the engine {0}; use a package, or set store.engine to another engine"
-    )]
-    NotBuilt(&'static str),
-    /// The directory cannot be used.
-    #[error(transparent)]
-    Directory(#[from] StoreDirectoryError),
-    /// There is no store yet, only the draft of a restore. A new store would let the server start without its data.
-    #[error(
-        "a restore has failed, was interrupted or is still running, so there is no store yet. Let `stentor restore` finish, \
-         or run it again. To start with an empty store instead, delete {}",
-        .0.display()
-    )]
-    UnfinishedRestore(PathBuf),
-    /// The engine reported an error. Its files were not changed, except by its own recovery.
-    #[error(
-        "the engine {engine} could not open {}: {error}. Check the directory's permissions and the disk; \
-         if the store is damaged, restore a backup",
-        directory.display()
-    )]
-    Engine {
-        /// The engine.
-        engine: &'static str,
-        /// The directory.
-        directory: PathBuf,
-        /// The error.
-        error: StoreError,
-    },
-    /// A thread could not be started.
-    #[error(
-        "a thread of the store could not be started: {0}. Check the system's limits on threads and memory"
-    )]
-    Thread(#[from] std::io::Error),
-}
-
-/// Opens an engine without threads. This is for tools, and for processes that want to block.
-///
-/// # Errors
-/// The engine was not built, the directory cannot be used, or the engine failed ([`StoreOpenError`]).
-pub fn open_backend(config: &StoreConfig) -> Result<Box<dyn StoreBackend>, StoreOpenError> {
-    let engine = config.engine.name();
-    if config.engine == StorageEngine::Memory {
-        return Ok(Box::new(MemoryBackend::new()));
-    }
-    if cfg!(not(feature = "fjall")) && config.engine == StorageEngine::Fjall
-        || cfg!(not(feature = "sled")) && config.engine == StorageEngine::Sled
-    {
-        return Err(StoreOpenError::NotBuilt(engine));
-    }
-    let draft = config.draft_directory();
-    if draft.exists() && config.is_directory_empty() {
-        return Err(StoreOpenError::UnfinishedRestore(draft));
-    }
-    let directory = StoreDirectory::open(&config.directory, engine)?;
-    open_engine(config, directory).map_err(|error| StoreOpenError::Engine {
-        engine,
-        directory: config.directory.clone(),
-        error,
-    })
-}
-
-fn open_engine(config: &StoreConfig, directory: StoreDirectory) -> Result<Box<dyn StoreBackend>, StoreError> {
-    #[cfg(any(feature = "fjall", feature = "sled"))]
-    let directory_format = directory.format();
-    // sled panics on some kinds of damage.
-    let open = || -> Result<Box<dyn StoreBackend>, StoreError> {
-        match config.engine {
-            StorageEngine::Memory => Ok(Box::new(MemoryBackend::new())),
-            #[cfg(feature = "fjall")]
-            StorageEngine::Fjall => {
-                let table = crate::ordered::fjall::FjallTable::open(directory, config.cache_bytes)?;
-                let backend = crate::ordered::OrderedBackend::open(table)?;
-                crate::directory::mark_used(&config.directory);
-                Ok(Box::new(backend.with_format(directory_format)))
-            }
-            #[cfg(feature = "sled")]
-            StorageEngine::Sled => {
-                let table = crate::ordered::sled::SledTable::open(directory, config.cache_bytes)?;
-                let backend = crate::ordered::OrderedBackend::open(table)?;
-                crate::directory::mark_used(&config.directory);
-                Ok(Box::new(backend.with_format(directory_format)))
-            }
-            #[cfg(not(all(feature = "fjall", feature = "sled")))]
-            _ => Err(StoreError::Engine(format!("not built: {directory:?}"))),
-        }
-    };
-    catch_panic(open).unwrap_or_else(|| Err(StoreError::Engine("it panicked".to_owned())))
-}
-
-/// The result of a write set.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommitResult {
-    /// The entity that wrote it.
-    pub owner: EntityKey,
-    /// The epoch of its slot when it was written.
-    pub epoch: Epoch,
-    /// Its ticket.
-    pub ticket: u64,
-    /// On disk, or refused. After a refusal, all later sets are refused as well, until the owner writes its ticket 1
-    /// again.
-    pub result: Result<(), CommitError>,
-}
-
-/// Receives the results for an arbiter. Its methods are called on the writer's threads, so they must return at once.
-pub trait CommitListener: Send + Sync {
-    /// The results of this arbiter's sets in one batch, in the order in which they were written. Called once for each
-    /// batch that has any.
-    fn on_committed(&self, results: Vec<CommitResult>);
-
-    /// The store has room again, after it refused a write or a query of this arbiter with [`GateError::Full`].
-    fn on_capacity(&self);
-}
 
 /// Queries to the store, and the callback for their results.
 pub struct QueryRequest {
@@ -244,46 +70,6 @@ struct StoreInner {
     /// Reports the engine's memory, and tells it that the store is closed. It runs no query, so it is never locked for long.
     monitor: Mutex<Box<dyn StoreReader>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
-}
-
-/// The receivers of results by the number of their arbiter, and the failure of the engine.
-#[derive(Default)]
-pub(crate) struct CommitNotifier {
-    completions: RwLock<Vec<Option<Arc<dyn CommitListener>>>>,
-    failure: OnceLock<StoreFailure>,
-    /// The number of finished batches.
-    pub(crate) batches: AtomicU64,
-    /// The rows that queries have returned. A query that finds none counts as one.
-    pub(crate) rows_read: AtomicU64,
-    /// The writes in the sets that were accepted.
-    rows_written: AtomicU64,
-    /// The time that the engine took for each batch.
-    pub(crate) commit_times: Histogram,
-    pub(crate) unfinished: Mutex<UnfinishedWrites>,
-}
-
-impl CommitNotifier {
-    /// The receiver of results for an arbiter.
-    pub(crate) fn get(&self, arbiter: u16) -> Option<Arc<dyn CommitListener>> {
-        let completions = self.completions.read();
-        completions.get(usize::from(arbiter)).cloned().flatten()
-    }
-
-    /// Notifies these arbiters that there is room.
-    pub(crate) fn notify_capacity(&self, refused: Vec<u16>) {
-        for completion in refused.into_iter().filter_map(|arbiter| self.get(arbiter)) {
-            catch_panic(|| completion.on_capacity());
-        }
-    }
-
-    pub(crate) fn failure(&self) -> Option<&StoreFailure> {
-        self.failure.get()
-    }
-
-    /// Records the failure. Only the first reason counts.
-    pub(crate) fn record_failure(&self, reason: StoreFailure) {
-        let _ = self.failure.set(reason);
-    }
 }
 
 /// Calls code of another crate, which may panic. Then the result is `None`, and the thread continues.
@@ -365,14 +151,7 @@ impl Store {
 
     /// Sets the receiver of an arbiter's results. Must be called before its first write.
     pub fn register(&self, arbiter: u16, listener: Arc<dyn CommitListener>) {
-        let mut completions = self.inner.arbiters.completions.write();
-        let at = usize::from(arbiter);
-        if completions.len() <= at {
-            completions.resize_with(at + 1, || None);
-        }
-        if let Some(slot) = completions.get_mut(at) {
-            *slot = Some(listener);
-        }
+        self.inner.arbiters.register(arbiter, listener);
     }
 
     /// Accepts a write set, behind all earlier ones, and does not wait. The result goes to the receiver for
@@ -480,9 +259,9 @@ impl Store {
     }
 
     /// Why the engine accepts no more writes, if it has failed: a commit failed, or it panicked. The store must then
-    /// be opened again. A [`CommitError::Store`] without a failure concerns only one owner's writes.
+    /// be opened again. A [`stentor_engine::CommitError::Store`] without a failure concerns only one owner's writes.
     pub fn failure(&self) -> Option<StoreFailure> {
-        self.inner.arbiters.failure.get().cloned()
+        self.inner.arbiters.failure().cloned()
     }
 
     /// Accepts nothing more, finishes all accepted writes and queries, reports their results, and closes the

@@ -1,9 +1,10 @@
 //! The lanes of a server: writing connections, which any of the writer's threads may use.
 
 use crate::backend::{RejectedOwner, StoreBackend, StoreFailure};
+use crate::commits::CommitNotifier;
 use crate::limits::IDLE_CONNECTION_TIMEOUT;
 use crate::queue::BoundedQueue;
-use crate::store::{CommitNotifier, catch_panic};
+use crate::store::catch_panic;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

@@ -15,8 +15,9 @@ mod lane;
 mod unfinished;
 
 use crate::backend::{RejectedOwner, StoreBackend};
+use crate::commits::{CommitNotifier, CommitResult};
 use crate::queue::{BoundedQueue, WakeReason};
-use crate::store::{CommitNotifier, CommitResult, catch_panic};
+use crate::store::catch_panic;
 use gather::GroupCommitPolicy;
 use lane::{LanePool, WriterLane};
 use parking_lot::Mutex;
