@@ -17,7 +17,7 @@ use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationS
 use stentor_entity_core::protocol::invitations::RevokeInvitations;
 use stentor_xmpp::BareJid;
 
-use super::bulk::exists;
+use super::account_rows::exists;
 use super::invitation_list::query_invitations;
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names, is_invited_to};
 use super::profiles;

@@ -1,5 +1,6 @@
 //! The table of operations. Each file has one group of commands.
 
+pub mod account_rows;
 pub(crate) mod account_sheet;
 pub mod administrators;
 pub mod announce;

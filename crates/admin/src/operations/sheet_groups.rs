@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use stentor_entity_core::groups::MemberState;
 use stentor_xmpp::BareJid;
 
+use super::account_rows::BadRow;
 use super::account_sheet::SheetRow;
-use super::bulk::BadRow;
 use super::group_names::{GroupLookup, group_address};
 use super::groups::{self, CreateGroup};
 use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};

@@ -16,7 +16,7 @@ use crate::operations::enabling::enable_among_many;
 use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
 use crate::operations::invited_groups::group_reference;
-use crate::operations::{bulk, groups, profiles, users};
+use crate::operations::{account_rows, groups, profiles, users};
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
 
 /// Makes the changes. New invitations are valid for `days`. People are enabled after they have their groups, with
@@ -66,8 +66,9 @@ impl SheetImport<'_> {
             accounts.iter().copied().filter(|person| !person.has_account()).collect();
         for (index, batch) in new.chunks(CONCURRENT_CREATIONS_MAX).enumerate() {
             self.report_progress("accounts", index, CONCURRENT_CREATIONS_MAX, new.len());
-            let creations =
-                batch.iter().map(|person| bulk::add(self.context, self.caller, person.row, &person.jid));
+            let creations = batch
+                .iter()
+                .map(|person| account_rows::add(self.context, self.caller, person.row, &person.jid));
             for (person, is_created) in batch.iter().zip(try_join_all(creations).await?) {
                 // Whoever has taken the username must not get the row's groups unseen.
                 if !is_created {

@@ -14,8 +14,8 @@ use crate::inputs::DisableCause;
 use crate::limits::{
     INVITATION_GROUPS_MAX, SHEET_MISSING_QUIET_MAX, SHEET_MISSING_QUIET_PERCENT_MAX, WALK_PAGE_SIZE,
 };
+use crate::operations::account_rows::{BadRow, check_password, password_warning};
 use crate::operations::account_sheet::AccountSheet;
-use crate::operations::bulk::{BadRow, check_password, password_warning};
 use crate::operations::consequences::{Consequence, ConsequenceKind};
 use crate::operations::enabling;
 use crate::operations::invitations::check_name_registrable;

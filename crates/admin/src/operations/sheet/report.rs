@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::operations::bulk::BadRow;
+use crate::operations::account_rows::BadRow;
 use crate::operations::consequences::{Consequence, ConsequenceKind};
 use crate::{ControlError, OperationResult};
 
