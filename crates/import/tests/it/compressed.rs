@@ -1,6 +1,6 @@
 //! ejabberd's `compress_xml`. The rows are as ejabberd writes them.
 
-use crate::sources::{pieces_by_kind, pieces_in_sql};
+use crate::records::{pieces_by_kind, pieces_in_sql};
 use data_encoding::HEXLOWER;
 use stentor_import::MigrationReport;
 

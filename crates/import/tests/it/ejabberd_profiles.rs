@@ -1,6 +1,6 @@
 //! The photos and names that people see of each other on ejabberd.
 
-use crate::sources::{pieces, pieces_by_kind};
+use crate::records::{pieces, pieces_by_kind};
 use serde_json::json;
 
 const TABLES: &str = r#"{tables,[{passwd,[{attributes,[us,password]}]},{vcard,[{attributes,[us,vcard]}]},

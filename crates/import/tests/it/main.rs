@@ -2,9 +2,13 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test may panic")]
 
 mod compressed;
+mod ejabberd;
 mod ejabberd_profiles;
 mod fuzz;
 mod parsers;
 mod peers;
+mod prosody;
+mod records;
 mod second_run;
 mod sources;
+mod xep_0227;

@@ -1,6 +1,6 @@
 //! A second run reads only the newer messages of each kind of source.
 
-use crate::sources::{contents, folder_with, for_plans};
+use crate::records::{contents, folder_with, for_plans};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 use stentor_import::{ImportHistory, ImportOptions, ImportSource, ImportSpool, MigrationError, read};
