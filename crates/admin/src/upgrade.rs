@@ -1,7 +1,7 @@
 //! The format level in a cluster. One member raises it in the store, and the others follow.
 
 use stentor_engine::FormatLevel;
-use stentor_jobs::members::{MemberAdminRequest, request_from_all_members};
+use stentor_jobs::members::{ClusterMemberAdminRequest, request_from_all_members};
 use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::ClusterHandle;
 use tokio::time::sleep;
@@ -36,7 +36,7 @@ pub(crate) async fn propagate_format_level(
         runtime_handle,
         cluster,
         |entry| *entry.1.info.name != *cluster.name(),
-        MemberAdminRequest::Level,
+        ClusterMemberAdminRequest::Level,
         is_newest,
         times,
     )

@@ -10,7 +10,8 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 use stentor_cluster::wire::{EventSource, Frame, FramePayload, WireVersion, encode};
 use stentor_engine::{
-    EntityEvent, EntityKey, Epoch, ForwardId, ForwardedStanza, LogId, MemberId, SessionKey, Slot, ToSession,
+    ClusterMemberId, EntityEvent, EntityKey, Epoch, ForwardId, ForwardedStanza, LogId, SessionKey, Slot,
+    ToSession,
 };
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -68,7 +69,7 @@ fn main() {
     };
     let outbound = FramePayload::Session {
         source: entity,
-        session: SessionKey { member: MemberId(3), arbiter: 1, serial: 70_000 },
+        session: SessionKey { member: ClusterMemberId(3), arbiter: 1, serial: 70_000 },
         message: ToSession::Outbound {
             attachment: 3,
             stanza: Bytes::from_static(STANZA.as_bytes()),

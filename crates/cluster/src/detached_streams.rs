@@ -137,14 +137,14 @@ mod tests {
     use super::*;
     use core::net::{Ipv4Addr, SocketAddr};
     use stentor_engine::{
-        MemberId, MemberInfo, ResourceSnapshot, ResumedStream, RoutingTableChange, StreamId,
+        ClusterMemberId, ClusterMemberInfo, ResourceSnapshot, ResumedStream, RoutingTableChange, StreamId,
         StreamManagementSnapshot,
     };
     use stentor_xmpp::{BareJid, StanzaCounter};
 
-    const OTHER: MemberId = MemberId(2);
+    const OTHER: ClusterMemberId = ClusterMemberId(2);
 
-    fn session(member: MemberId, serial: u64) -> SessionKey {
+    fn session(member: ClusterMemberId, serial: u64) -> SessionKey {
         SessionKey { member, arbiter: 0, serial }
     }
 
@@ -167,11 +167,11 @@ mod tests {
     }
 
     /// A table with these members.
-    fn table(members: Vec<MemberId>) -> RoutingTable {
+    fn table(members: Vec<ClusterMemberId>) -> RoutingTable {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
         let mut table = RoutingTable::empty();
         for id in members {
-            let info = MemberInfo {
+            let info = ClusterMemberInfo {
                 name: id.0.to_string().into(),
                 link: address,
                 gossip: address,
@@ -197,7 +197,7 @@ mod tests {
         };
         let table = moved(table([OTHER].into()));
         let mut streams = DetachedStreams::default();
-        let sessions = [None, Some(session(MemberId(3), 2)), Some(session(OTHER, 3))];
+        let sessions = [None, Some(session(ClusterMemberId(3), 2)), Some(session(OTHER, 3))];
         streams.retired(&user, sessions.into_iter().zip((1..).map(attach)).collect());
         let handed_over = streams.take(user.slot(), &table);
         let handed_over: Vec<u64> = handed_over.into_iter().map(|(_, stream)| stream.attachment).collect();
@@ -229,7 +229,7 @@ mod tests {
         let slots = HashSet::from([user.slot()]);
         let of = session(OTHER, 3);
         let alone = table([OTHER].into());
-        let others = table([OTHER, MemberId(3)].into());
+        let others = table([OTHER, ClusterMemberId(3)].into());
         let mut awaits = PendingAttachments::default();
         awaits.begin(1, [of.serial].into(), [].into());
         let mut streams = DetachedStreams::default();

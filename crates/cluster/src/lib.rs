@@ -25,7 +25,9 @@ mod detached_streams;
 mod peer;
 mod slots;
 
-pub use coordinator::{CoordinatorAction, GossipHint, MembershipEnd, RegisterRequestKind, SlotCoordinator};
+pub use coordinator::{
+    ClusterMembershipEnd, CoordinatorAction, GossipHint, RegisterRequestKind, SlotCoordinator,
+};
 pub use detached_streams::SessionEnd;
 pub use gossip::{Gossip, GossipCipher, GossipConfig, GossipError, GossipEvent, GossipKeys, GossipOutput};
 pub use peer::PeerMessage;

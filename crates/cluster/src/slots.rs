@@ -12,7 +12,7 @@ use crate::limits::HELD_EVENTS_MAX;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use stentor_engine::{
-    EntityEvent, EntityKey, Epoch, FromSession, MemberId, RoutingTable, Slot, TakeoverState,
+    ClusterMemberId, EntityEvent, EntityKey, Epoch, FromSession, RoutingTable, Slot, TakeoverState,
 };
 
 /// The decision about an event.
@@ -21,7 +21,7 @@ pub enum RouteDecision {
     /// This member owns the slot, in this epoch.
     Local(Epoch, EntityEvent),
     /// Another member owns the slot, in this epoch.
-    Remote(MemberId, Epoch, EntityEvent),
+    Remote(ClusterMemberId, Epoch, EntityEvent),
     /// The event waits here until the slot is gathered, or has another owner.
     Held,
     /// The event would have to wait, but the limit is reached. The caller must reject it.
@@ -42,7 +42,7 @@ pub struct SlotChanges {
     /// to be refused.
     pub declined: Vec<(EntityKey, EntityEvent)>,
     /// Members that are no longer in the table.
-    pub removed_members: BTreeSet<MemberId>,
+    pub removed_members: BTreeSet<ClusterMemberId>,
 }
 
 impl SlotChanges {
@@ -79,7 +79,7 @@ impl HeldSlot {
 /// Routes an arbiter's events by slot, and holds them while a slot is gathering, quiescing or without an owner.
 #[derive(Debug)]
 pub struct SlotRouter {
-    me: MemberId,
+    me: ClusterMemberId,
     table: Arc<RoutingTable>,
     /// This member's slots that are gathering or quiescing, and slots without an owner for which events wait. The
     /// first member has all slots in here at once, so this is a map without reserved memory.
@@ -87,12 +87,12 @@ pub struct SlotRouter {
     waiting: usize,
     /// Slots that their last owner gave to this member on purpose. The value is that owner, as long as it may still
     /// be lost.
-    given: BTreeMap<Slot, Option<MemberId>>,
+    given: BTreeMap<Slot, Option<ClusterMemberId>>,
 }
 
 impl SlotRouter {
     /// Creates a router from the first table. All slots of this member are open.
-    pub fn new(me: MemberId, table: Arc<RoutingTable>) -> Self {
+    pub fn new(me: ClusterMemberId, table: Arc<RoutingTable>) -> Self {
         Self { me, table, held: BTreeMap::new(), waiting: 0, given: BTreeMap::new() }
     }
 
@@ -102,7 +102,7 @@ impl SlotRouter {
     }
 
     /// This member.
-    pub fn me(&self) -> MemberId {
+    pub fn me(&self) -> ClusterMemberId {
         self.me
     }
 
@@ -253,7 +253,7 @@ impl SlotRouter {
 
     /// A member was removed, and waiting events of its sessions are dropped. Returns the slots that it had given to
     /// this member and that no longer count as given, because the member was lost.
-    pub fn on_member_removed(&mut self, member: MemberId) -> BTreeSet<Slot> {
+    pub fn on_member_removed(&mut self, member: ClusterMemberId) -> BTreeSet<Slot> {
         for held in self.held.values_mut() {
             let before = held.events.len();
             held.events.retain(|(_, event)| event.session().is_none_or(|session| session.member != member));

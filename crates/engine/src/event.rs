@@ -1,8 +1,8 @@
 //! Messages between entities and sessions. Each is named for a request, or for something that happened.
 
 use crate::{
-    EntityKey, LogId, MemberId, OutboundCopy, PeerEvent, QueryResult, ResourceSnapshot, SessionHandover,
-    SessionKey, TakeoverState,
+    ClusterMemberId, EntityKey, LogId, OutboundCopy, PeerEvent, QueryResult, ResourceSnapshot,
+    SessionHandover, SessionKey, TakeoverState,
 };
 use bytes::Bytes;
 use core::net::IpAddr;
@@ -38,7 +38,7 @@ pub enum EntityEvent {
     /// A member was lost, with all sessions that it had accepted.
     MemberLost {
         /// Its id.
-        member: MemberId,
+        member: ClusterMemberId,
         /// True if the lost member was the previous owner of this entity's slot, and gave the slot away. It then
         /// returned late events to their senders, and these may be lost.
         was_previous_owner: bool,

@@ -98,13 +98,13 @@ pub struct Epoch(pub u64);
 
 /// A member of the cluster, in one incarnation. A member that returns after it was fenced gets another id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub struct MemberId(pub u64);
+pub struct ClusterMemberId(pub u64);
 
 /// A session: the member that accepted it, its arbiter, and a serial number that this member never uses again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SessionKey {
     /// The member that accepted it.
-    pub member: MemberId,
+    pub member: ClusterMemberId,
     /// The arbiter of that member on which it lives.
     pub arbiter: u16,
     /// Distinguishes it from all others of this incarnation.

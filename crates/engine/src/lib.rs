@@ -56,7 +56,7 @@ pub use handover::{
 pub use histogram::Histogram;
 pub use injected_bugs::InjectedBugs;
 pub use interface_version::InterfaceVersion;
-pub use key::{EntityKey, Epoch, MemberId, SessionKey, Slot};
+pub use key::{ClusterMemberId, EntityKey, Epoch, SessionKey, Slot};
 pub use lane::{CommitOutcome, LaneScheduler, WriteBatch};
 pub use level::{FormatLevel, FormatLevelRange, LevelTooLowError};
 pub use offer::{CommitOffer, OfferRole};
@@ -70,6 +70,6 @@ pub use storage::{
 };
 pub use supervisor::{EntityFailure, EntitySupervisor, SupervisorAction, SupervisorMessage};
 pub use table::{
-    ClusterMember, MemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff, SlotOwner,
+    ClusterMember, ClusterMemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff, SlotOwner,
     StaleChangeError,
 };

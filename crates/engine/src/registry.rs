@@ -1,17 +1,17 @@
 //! Requests from members to the shared store, about leases and the routing table. The store is authoritative. Gossip
 //! only spreads changes faster.
 
-use crate::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff};
+use crate::{ClusterMemberId, ClusterMemberInfo, RoutingTable, RoutingTableChange, RoutingTableDiff};
 
 /// A request to the cluster registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegistryRequest {
     /// Adds a member, with a lane, and a lease whose counter is 1. The response is [`RegistryResponse::Joined`] or
     /// [`RegistryResponse::NameInUse`].
-    Join(MemberInfo),
+    Join(ClusterMemberInfo),
     /// Increments a lease's counter, and reads all of them. The response is [`RegistryResponse::Leases`], or
     /// [`RegistryResponse::Fenced`].
-    Renew(MemberId),
+    Renew(ClusterMemberId),
     /// The counters of all leases: [`RegistryResponse::Leases`].
     Leases,
     /// The whole table: [`RegistryResponse::Table`].
@@ -28,14 +28,14 @@ pub enum RegistryResponse {
     /// The member has joined, with an id that no member had before. The table has it from this version on.
     Joined {
         /// Its id, until its lease is fenced.
-        member: MemberId,
+        member: ClusterMemberId,
         /// The table's version.
         version: u64,
     },
     /// The table has a member with this name. The member may be dead. Then it must be fenced before the name is free.
     NameInUse {
         /// The id of that member.
-        member: MemberId,
+        member: ClusterMemberId,
         /// The counter of its lease.
         counter: u64,
     },
@@ -46,7 +46,7 @@ pub enum RegistryResponse {
         /// The table's version.
         version: u64,
         /// Members and the counters of their leases.
-        counters: Vec<(MemberId, u64)>,
+        counters: Vec<(ClusterMemberId, u64)>,
     },
     /// The table.
     Table(RoutingTable),

@@ -1,13 +1,13 @@
 //! The routing table: the members, and the owner of each slot. It grows with members, never with users.
 
-use crate::{Epoch, FormatLevelRange, MemberId, Slot};
+use crate::{ClusterMemberId, Epoch, FormatLevelRange, Slot};
 use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The data that a member provides when it joins, so that others can reach it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberInfo {
+pub struct ClusterMemberInfo {
     /// Its name in the configuration, which no other live member has.
     pub name: Box<str>,
     /// The address for links.
@@ -31,7 +31,7 @@ pub struct MemberInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMember {
     /// The member's data about itself.
-    pub info: MemberInfo,
+    pub info: ClusterMemberInfo,
     /// True if the member is leaving. Then it gets no more slots, and gives its own away.
     pub is_draining: bool,
 }
@@ -40,7 +40,7 @@ pub struct ClusterMember {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotOwner {
     /// `None` until the first member of the cluster has joined.
-    pub member: Option<MemberId>,
+    pub member: Option<ClusterMemberId>,
     /// It grows by one with each change, so that messages from a previous owner can be recognised.
     pub epoch: Epoch,
 }
@@ -49,7 +49,7 @@ pub struct SlotOwner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoutingTable {
     version: u64,
-    members: BTreeMap<MemberId, ClusterMember>,
+    members: BTreeMap<ClusterMemberId, ClusterMember>,
     slots: Box<[SlotOwner]>,
 }
 
@@ -63,7 +63,7 @@ impl RoutingTable {
 
     /// The table of a single server. One member owns every slot in the first epoch, and is not in the list of
     /// members.
-    pub fn standalone(member: MemberId) -> Self {
+    pub fn standalone(member: ClusterMemberId) -> Self {
         let mut table = Self::empty();
         table.version = 1;
         table.slots.fill(SlotOwner { member: Some(member), epoch: Epoch(1) });
@@ -73,7 +73,7 @@ impl RoutingTable {
     /// A table from its stored parts. Slots that are missing have no owner.
     pub fn from_parts(
         version: u64,
-        members: BTreeMap<MemberId, ClusterMember>,
+        members: BTreeMap<ClusterMemberId, ClusterMember>,
         slots: impl IntoIterator<Item = (Slot, SlotOwner)>,
     ) -> Self {
         let mut table = Self { version, members, ..Self::empty() };
@@ -98,22 +98,22 @@ impl RoutingTable {
     }
 
     /// The slots of a member, ascending.
-    pub fn slots_of(&self, member: MemberId) -> impl Iterator<Item = Slot> + '_ {
+    pub fn slots_of(&self, member: ClusterMemberId) -> impl Iterator<Item = Slot> + '_ {
         Slot::all().filter(move |slot| self.owner(*slot).member == Some(member))
     }
 
     /// The members, by id.
-    pub fn members(&self) -> &BTreeMap<MemberId, ClusterMember> {
+    pub fn members(&self) -> &BTreeMap<ClusterMemberId, ClusterMember> {
         &self.members
     }
 
     /// One member.
-    pub fn member(&self, id: MemberId) -> Option<&ClusterMember> {
+    pub fn member(&self, id: ClusterMemberId) -> Option<&ClusterMember> {
         self.members.get(&id)
     }
 
     /// Adds a member. This makes the next version.
-    pub fn join(&mut self, id: MemberId, info: MemberInfo) {
+    pub fn join(&mut self, id: ClusterMemberId, info: ClusterMemberInfo) {
         self.version += 1;
         self.members.insert(id, ClusterMember { info, is_draining: false });
     }
@@ -148,7 +148,7 @@ impl RoutingTable {
             self.owner(*slot) == *owner
                 && owner.member.is_some_and(|member| self.members.contains_key(&member))
         };
-        let may_take = |(slot, to): &(Slot, MemberId)| {
+        let may_take = |(slot, to): &(Slot, ClusterMemberId)| {
             self.member(*to)
                 .is_some_and(|member| !member.is_draining || self.owner(*slot).member == Some(*to))
         };
@@ -208,7 +208,7 @@ pub struct RoutingTableDiff {
     /// The version.
     pub version: u64,
     /// All its members.
-    pub members: BTreeMap<MemberId, ClusterMember>,
+    pub members: BTreeMap<ClusterMemberId, ClusterMember>,
     /// The slots that have moved, ascending.
     pub slots: Vec<(Slot, SlotOwner)>,
     /// Its [`RoutingTable::digest`].
@@ -230,12 +230,12 @@ pub struct RoutingTableChange {
     /// member that may take slots. So owners do not compete for a version.
     pub released: Vec<(Slot, SlotOwner)>,
     /// Members that are removed, with their leases and lanes. A member that leaves also removes itself by this.
-    pub removed: Vec<MemberId>,
+    pub removed: Vec<ClusterMemberId>,
     /// Counters of leases that must not have changed since they were read. These are the leases of members that are
     /// removed because they were silent.
-    pub unchanged: Vec<(MemberId, u64)>,
+    pub unchanged: Vec<(ClusterMemberId, u64)>,
     /// A member that begins to leave.
-    pub draining: Option<MemberId>,
+    pub draining: Option<ClusterMemberId>,
     /// Slots and their next owners. The epoch of each slot grows by one.
-    pub moves: Vec<(Slot, MemberId)>,
+    pub moves: Vec<(Slot, ClusterMemberId)>,
 }

@@ -8,7 +8,7 @@ use stentor_runtime::RuntimeHandle;
 use crate::block_lists::BlockListSources;
 use crate::bytestreams::BytestreamProxy;
 use crate::certificates::Keystore;
-use crate::comparison::MemberComparison;
+use crate::comparison::ClusterSettingsComparison;
 use crate::domains::{CatalogSync, state_name};
 use crate::expiry_time::ExpiryTimeKeeper;
 use crate::job::JobStatuses;
@@ -25,7 +25,7 @@ pub struct JobContext {
     /// Changes the stored domains.
     pub catalog_sync: Arc<CatalogSync>,
     /// The differences between the members of a cluster.
-    pub comparison: Arc<MemberComparison>,
+    pub comparison: Arc<ClusterSettingsComparison>,
     /// The stored certificates.
     pub keystore: Arc<Keystore>,
     /// Sends events to their receivers.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{ClusterMember, CommandReply, EntityCommand, EntityKey, MemberId};
+use stentor_engine::{ClusterMember, ClusterMemberId, CommandReply, EntityCommand, EntityKey};
 use stentor_runtime::RuntimeHandle;
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_xmpp::BareJid;
@@ -20,7 +20,7 @@ use crate::{ControlError, ControlResult, JobContext};
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the fields are the arguments of the functions that are named")]
-pub enum MemberAdminRequest {
+pub enum ClusterMemberAdminRequest {
     /// See [`RuntimeHandle::loaded_users`]; the response is a list of addresses.
     Loaded { after: Option<String>, limit: usize },
     /// Requests the number of sessions of each account; the response is a list of numbers and nulls.
@@ -37,7 +37,7 @@ pub enum MemberAdminRequest {
     Compare(ComparisonRequest),
 }
 
-impl MemberAdminRequest {
+impl ClusterMemberAdminRequest {
     /// Encodes the request for sending.
     pub fn encode(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
@@ -55,21 +55,25 @@ impl JobContext {
         let Ok(request) = serde_json::from_slice(&request) else { return Bytes::new() };
         let administration = &self.administration;
         let response = match request {
-            MemberAdminRequest::Loaded { after, limit } => {
+            ClusterMemberAdminRequest::Loaded { after, limit } => {
                 let after = after.and_then(|after| BareJid::parse(&after).ok());
                 let users = administration.loaded_users(after, limit.min(LOADED_USERS_PAGE_SIZE)).await;
                 serde_json::to_vec(&users.iter().map(BareJid::as_str).collect::<Vec<_>>())
             }
-            MemberAdminRequest::Sessions { accounts } => {
+            ClusterMemberAdminRequest::Sessions { accounts } => {
                 let accounts = accounts.iter().take(CONTROL_PAGE_ENTRIES_MAX);
                 let accounts: Option<Vec<_>> = accounts.map(|jid| BareJid::parse(jid).ok()).collect();
                 serde_json::to_vec(&count_local_sessions(administration, &accounts.unwrap_or_default()).await)
             }
-            MemberAdminRequest::Compare(request) => serde_json::to_vec(&self.comparison.respond(&request)),
-            MemberAdminRequest::Report => serde_json::to_vec(&report.await),
-            MemberAdminRequest::Domains => return self.catalog_sync.handle_sync_request().await,
-            MemberAdminRequest::Level => serde_json::to_vec(&administration.refresh_level().await.ok()),
-            MemberAdminRequest::Certificates => return self.keystore.handle_sync_request().await,
+            ClusterMemberAdminRequest::Compare(request) => {
+                serde_json::to_vec(&self.comparison.respond(&request))
+            }
+            ClusterMemberAdminRequest::Report => serde_json::to_vec(&report.await),
+            ClusterMemberAdminRequest::Domains => return self.catalog_sync.handle_sync_request().await,
+            ClusterMemberAdminRequest::Level => {
+                serde_json::to_vec(&administration.refresh_level().await.ok())
+            }
+            ClusterMemberAdminRequest::Certificates => return self.keystore.handle_sync_request().await,
         };
         response.unwrap_or_default().into()
     }
@@ -82,8 +86,8 @@ impl JobContext {
 pub async fn request_from_all_members<T: DeserializeOwned>(
     runtime_handle: &RuntimeHandle,
     cluster: &ClusterHandle,
-    is_other: impl Fn(&(&MemberId, &ClusterMember)) -> bool,
-    request: MemberAdminRequest,
+    is_other: impl Fn(&(&ClusterMemberId, &ClusterMember)) -> bool,
+    request: ClusterMemberAdminRequest,
     is_acceptable: fn(&T) -> bool,
     (pause, time): (Duration, Duration),
 ) -> Result<Vec<(Box<str>, T)>, String> {
@@ -121,7 +125,8 @@ pub async fn request_from_all_members<T: DeserializeOwned>(
 pub async fn count_sessions(runtime_handle: &RuntimeHandle, accounts: &[BareJid]) -> Vec<Option<u64>> {
     let shares = runtime_handle.group_by_remote_member(accounts).await;
     let request = |accounts: &[BareJid]| {
-        MemberAdminRequest::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }.encode()
+        ClusterMemberAdminRequest::Sessions { accounts: accounts.iter().map(BareJid::to_string).collect() }
+            .encode()
     };
     let requests = shares.iter().map(|(member, accounts)| (*member, request(accounts))).collect();
     let (local, responses) =
@@ -167,7 +172,7 @@ pub async fn loaded(
     after: Option<BareJid>,
     limit: usize,
 ) -> ControlResult<Vec<BareJid>> {
-    let request = MemberAdminRequest::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
+    let request = ClusterMemberAdminRequest::Loaded { after: after.as_ref().map(BareJid::to_string), limit };
     let mut users: BTreeSet<_> = runtime_handle.loaded_users(after, limit).await.into_iter().collect();
     for (name, response) in runtime_handle.request_all_members(request.encode()).await {
         let remote = response.and_then(|response| serde_json::from_slice::<Vec<String>>(&response).ok());

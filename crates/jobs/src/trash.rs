@@ -31,12 +31,12 @@ pub struct TrashEntry {
     /// [`PendingDeletion::erase_at`] of the deletion to which the entry belongs.
     pub erase_at: u64,
     /// The groups that the account has left by its deletion. Only a deletion below format level 6 has any.
-    pub groups: Vec<FormerMembership>,
+    pub groups: Vec<FormerGroupMembership>,
 }
 
 /// A deleted account's place in a group.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FormerMembership {
+pub struct FormerGroupMembership {
     /// The group's id.
     pub id: String,
     /// The version that created the group. A later group with the same id is another one.

@@ -22,7 +22,7 @@ use mongodb::bson::{Bson, Document, doc};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use stentor_engine::{ClusterMember, Epoch, FormatLevel, MemberId, RoutingTable, Slot, SlotOwner};
+use stentor_engine::{ClusterMember, ClusterMemberId, Epoch, FormatLevel, RoutingTable, Slot, SlotOwner};
 
 pub(crate) const REGISTER: &str = "register";
 pub(crate) const KEY: &str = "cluster";
@@ -44,20 +44,23 @@ pub(crate) struct ClusterDocument {
 #[derive(Default, Serialize, Deserialize)]
 struct StoredRoutingTable {
     last_member: u64,
-    members: BTreeMap<MemberId, ClusterMember>,
+    members: BTreeMap<ClusterMemberId, ClusterMember>,
     /// The slot, its member, its epoch, and the version by which it moved.
-    slots: Vec<(u16, MemberId, u64, u64)>,
+    slots: Vec<(u16, ClusterMemberId, u64, u64)>,
 }
 
 /// The field with a member's lease.
-pub(crate) fn lease(member: MemberId) -> String {
+pub(crate) fn lease(member: ClusterMemberId) -> String {
     format!("leases.{}", member.0)
 }
 
 /// The counters in a document that has the field `leases`, ascending.
-pub(crate) fn counters(document: &Document) -> Result<BTreeMap<MemberId, u64>, MongoCallError> {
+pub(crate) fn counters(document: &Document) -> Result<BTreeMap<ClusterMemberId, u64>, MongoCallError> {
     let counter = |(member, lease): (&String, &Bson)| {
-        Some((MemberId(member.parse().ok()?), lease.as_document()?.get_i64("counter").ok()?.cast_unsigned()))
+        Some((
+            ClusterMemberId(member.parse().ok()?),
+            lease.as_document()?.get_i64("counter").ok()?.cast_unsigned(),
+        ))
     };
     let counters: Option<_> = document.get_document("leases")?.iter().map(counter).collect();
     counters.ok_or_else(|| MongoCallError::Permanent("a lease cannot be read".to_owned()))

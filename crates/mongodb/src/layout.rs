@@ -18,7 +18,7 @@ use bytes::Bytes;
 use mongodb::bson::spec::BinarySubtype;
 use mongodb::bson::{Binary, RawDocument, RawDocumentBuf, rawdoc};
 use std::fmt;
-use stentor_engine::{LogId, MemberId, Slot};
+use stentor_engine::{ClusterMemberId, LogId, Slot};
 use stentor_store::rules::IndexedState;
 use stentor_store::{IndexEntry, RowOwner, StoreError};
 
@@ -36,7 +36,7 @@ pub(crate) type KeyRange = (String, String);
 /// The writer to which lanes belong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriterId {
-    Member(MemberId),
+    Member(ClusterMemberId),
     /// A server without a cluster, by the revision of the cluster's document with which it opened the store.
     Standalone(i64),
 }

@@ -10,7 +10,9 @@ use mongodb::bson::oid::ObjectId;
 use mongodb::bson::{Document, doc};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
-use stentor_engine::{MemberId, MemberInfo, RegistryRequest, RegistryResponse, RoutingTableChange};
+use stentor_engine::{
+    ClusterMemberId, ClusterMemberInfo, RegistryRequest, RegistryResponse, RoutingTableChange,
+};
 
 /// Further parts of a change, besides the fields of [`ClusterDocument`].
 #[derive(Default)]
@@ -89,7 +91,7 @@ pub(crate) fn edit<T>(
 
 type EditDecision = Result<ControlFlow<RegistryResponse, (RegisterEdit, RegistryResponse)>, MongoCallError>;
 
-fn join(cluster: &mut ClusterDocument, info: &MemberInfo) -> EditDecision {
+fn join(cluster: &mut ClusterDocument, info: &ClusterMemberInfo) -> EditDecision {
     if let Some((&member, _)) =
         cluster.table.members().iter().find(|(_, member)| member.info.name == info.name)
     {
@@ -97,7 +99,7 @@ fn join(cluster: &mut ClusterDocument, info: &MemberInfo) -> EditDecision {
         return Ok(Break(RegistryResponse::NameInUse { member, counter }));
     }
     cluster.last_member += 1;
-    let member = MemberId(cluster.last_member);
+    let member = ClusterMemberId(cluster.last_member);
     cluster.table.join(member, info.clone());
     // A server without a cluster must not write beside members.
     cluster.fence = WriterFence::new(
@@ -111,9 +113,9 @@ fn join(cluster: &mut ClusterDocument, info: &MemberInfo) -> EditDecision {
 fn change(cluster: &mut ClusterDocument, change: &RoutingTableChange) -> EditDecision {
     let version = cluster.table.version();
     let counters = counters(&cluster.document)?;
-    let losers: Vec<MemberId> =
+    let losers: Vec<ClusterMemberId> =
         change.moves.iter().filter_map(|(slot, _)| cluster.table.owner(*slot).member).collect();
-    let is_unchanged = |(member, counter): &(MemberId, u64)| counters.get(member) == Some(counter);
+    let is_unchanged = |(member, counter): &(ClusterMemberId, u64)| counters.get(member) == Some(counter);
     if !change.unchanged.iter().all(is_unchanged) || cluster.table.apply(change).is_err() {
         return Ok(Break(RegistryResponse::Stale { version }));
     }
@@ -134,7 +136,7 @@ fn change(cluster: &mut ClusterDocument, change: &RoutingTableChange) -> EditDec
 /// Renews a member's lease. A retry has the same `renewal`, and counts once.
 fn renew(
     connection: &MongoConnection,
-    member: MemberId,
+    member: ClusterMemberId,
     renewal: ObjectId,
 ) -> Result<RegistryResponse, MongoCallError> {
     let [counter, last] = ["counter", "renewal"].map(|field| format!("{}.{field}", lease(member)));

@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use stentor_cluster::arbiter::{
-    self, ArbiterDriver, ArbiterReport, ArbiterState, MailboxResult, MetricEvent, ToArbiter, ToEntity,
-    ToMember,
+    self, ArbiterDriver, ArbiterReport, ArbiterState, MailboxResult, MetricEvent, ToArbiter, ToClusterMember,
+    ToEntity,
 };
 use stentor_engine::limits::ENTITY_EVENTS_MAX;
 use stentor_engine::{
-    AbuseReport, CommandReply, CommitOffer, DecodeError, EntityCommand, EntityEvent, EntityKey, Epoch,
-    MailboxGate, MemberId, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage,
-    ToSession, UnreadableValue, WriteSet,
+    AbuseReport, ClusterMemberId, CommandReply, CommitOffer, DecodeError, EntityCommand, EntityEvent,
+    EntityKey, Epoch, MailboxGate, Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery,
+    SupervisorMessage, ToSession, UnreadableValue, WriteSet,
 };
 use stentor_xmpp::Jid;
 
@@ -154,7 +154,7 @@ impl ArbiterDriver for LocalArbiter {
         }
     }
 
-    fn send_to_member(&mut self, member: MemberId, message: ToMember) {
+    fn send_to_member(&mut self, member: ClusterMemberId, message: ToClusterMember) {
         self.increment(RuntimeCounter::SentToMembers, 1);
         self.outgoing_members.entry(member).or_default().push(message);
     }
@@ -222,7 +222,7 @@ impl ArbiterDriver for LocalArbiter {
         }
     }
 
-    fn handle_member_request(&mut self, member: MemberId, request_id: RequestId, request: Bytes) {
+    fn handle_member_request(&mut self, member: ClusterMemberId, request_id: RequestId, request: Bytes) {
         self.respond_to_member(member, request_id, request);
     }
 

@@ -57,7 +57,7 @@ pub use local::{
     remove_session, send, set_session_timer, set_session_user, spawn_at,
 };
 pub use log_throttle::LogThrottle;
-pub use members::MemberTransport;
+pub use members::ClusterMemberTransport;
 pub use metrics::{LatencyMetric, RuntimeCounter};
 pub use passwords::{PASSWORD_LENGTH_RECOMMENDED, PasswordOrigin};
 pub use placement::ConnectionPlacement;
@@ -65,7 +65,7 @@ pub use removals::RemovalHandler;
 pub use request_relay::{RelayError, RelayHandler};
 pub use socket::MovableSocket;
 pub use start::{ClusterMembership, KeyDeriver, Runtime, RuntimeHandle, RuntimeShared, RuntimeStartError};
-pub use stentor_cluster::arbiter::{ArbiterReport, ToMember};
+pub use stentor_cluster::arbiter::{ArbiterReport, ToClusterMember};
 pub use stentor_entity_core::account_model::invitations::invitation_id;
 pub use stentor_entity_core::scripts::ScriptHook;
 pub use stentor_entity_core::{InboundQueue, protocol};

@@ -20,10 +20,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 use stentor_cluster::SessionEnd;
-use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToClusterMember};
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{
-    Attachment, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, MemberId, Now, QueryResult,
+    Attachment, ClusterMemberId, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, Now, QueryResult,
     SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_store::{QueryRequest, WriteCork};
@@ -58,7 +58,7 @@ pub(crate) struct LocalArbiter {
     pub serial: u64,
     pub timers: TimerQueue,
     pub outgoing: Vec<Vec<RouterMessage>>,
-    pub outgoing_members: HashMap<MemberId, Vec<ToMember>>,
+    pub outgoing_members: HashMap<ClusterMemberId, Vec<ToClusterMember>>,
     /// Write sets and queries for which the store had no room, in order.
     waiting_sets: VecDeque<WriteSet>,
     waiting_queries: VecDeque<QueryRequest>,

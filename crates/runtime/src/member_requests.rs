@@ -12,22 +12,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use stentor_cluster::arbiter::{ArbiterDriver, ToMember};
-use stentor_engine::{EntityKey, MemberId, RequestId, RoutingTable, Slot};
+use stentor_cluster::arbiter::{ArbiterDriver, ToClusterMember};
+use stentor_engine::{ClusterMemberId, EntityKey, RequestId, RoutingTable, Slot};
 use stentor_xmpp::BareJid;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Handles a request from another member. The response is empty if there is none.
-type MemberRequestHandler = Box<dyn Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync>;
-type MemberResponseFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
+type ClusterMemberRequestHandler =
+    Box<dyn Fn(RuntimeHandle, Bytes) -> ClusterMemberResponseFuture + Send + Sync>;
+type ClusterMemberResponseFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 
 /// The handler for requests from other members, and the permits that limit the requests in flight.
-pub(crate) struct MemberResponder {
-    handler: OnceLock<MemberRequestHandler>,
+pub(crate) struct ClusterMemberResponder {
+    handler: OnceLock<ClusterMemberRequestHandler>,
     in_flight: Arc<Semaphore>,
 }
 
-impl MemberResponder {
+impl ClusterMemberResponder {
     pub(crate) fn new() -> Self {
         Self { handler: OnceLock::new(), in_flight: Arc::new(Semaphore::new(MEMBER_REQUESTS_MAX)) }
     }
@@ -42,11 +43,11 @@ pub(crate) struct ListLoadedUsers {
 }
 
 /// The names of the members, each with the receiver of its response. Receiving fails if the sender is dropped.
-type PendingMemberResponses = Vec<(Box<str>, oneshot::Receiver<Bytes>)>;
+type PendingClusterResponses = Vec<(Box<str>, oneshot::Receiver<Bytes>)>;
 
 /// A request to every other member that has slots.
 #[derive(Message)]
-#[rtype(result = "PendingMemberResponses")]
+#[rtype(result = "PendingClusterResponses")]
 pub(crate) struct BroadcastRequest(Bytes);
 
 impl Handler<ListLoadedUsers> for ArbiterRouter {
@@ -75,35 +76,40 @@ impl Handler<BroadcastRequest> for ArbiterRouter {
 }
 
 impl LocalArbiter {
-    fn request_all_members(&mut self, request: &Bytes) -> PendingMemberResponses {
+    fn request_all_members(&mut self, request: &Bytes) -> PendingClusterResponses {
         let table = Arc::clone(self.state.table());
         let me = self.shared.member;
         // A member without slots has no entities, and may have no link. If it got the request, an unreachable one would
         // make the whole result incomplete.
-        let has_slots = |member: MemberId| table.slots_of(member).next().is_some();
+        let has_slots = |member: ClusterMemberId| table.slots_of(member).next().is_some();
         let others = table.members().iter().filter(|(member, _)| **member != me && has_slots(**member));
         let responses = others
             .map(|(member, entry)| (entry.info.name.clone(), self.request_member(*member, request.clone())));
-        let responses: PendingMemberResponses = responses.collect();
+        let responses: PendingClusterResponses = responses.collect();
         self.flush();
         responses
     }
 
-    fn request_member(&mut self, member: MemberId, request: Bytes) -> oneshot::Receiver<Bytes> {
+    fn request_member(&mut self, member: ClusterMemberId, request: Bytes) -> oneshot::Receiver<Bytes> {
         let (sender, receiver) = oneshot::channel();
         self.decide().send_member_request(member, ResponseSender::Member(sender), request);
         receiver
     }
 
     /// Handles a request from another member. It always gets a response, if only an empty one.
-    pub(crate) fn respond_to_member(&mut self, member: MemberId, request_id: RequestId, request: Bytes) {
+    pub(crate) fn respond_to_member(
+        &mut self,
+        member: ClusterMemberId,
+        request_id: RequestId,
+        request: Bytes,
+    ) {
         if self.handle_relayed(member, request_id, &request) {
             return;
         }
         let shared = Arc::clone(&self.shared);
         let permit = Arc::clone(&shared.responder.in_flight).try_acquire_owned();
         let (Some(handler), Ok(permit)) = (shared.responder.handler.get(), permit) else {
-            self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+            self.send_to_member(member, ToClusterMember::Response(request_id, Bytes::new()));
             return;
         };
         let response = handler(RuntimeHandle { shared: Arc::clone(&shared) }, request);
@@ -113,7 +119,7 @@ impl LocalArbiter {
 
 /// Sends a response to another member when it is ready, and then returns the permit.
 pub(crate) fn spawn_response(
-    member: MemberId,
+    member: ClusterMemberId,
     request_id: RequestId,
     permit: OwnedSemaphorePermit,
     response: impl Future<Output = Bytes> + 'static,
@@ -122,7 +128,7 @@ pub(crate) fn spawn_response(
         let response = response.await;
         drop(permit);
         local::with(|local| {
-            local.send_to_member(member, ToMember::Response(request_id, response));
+            local.send_to_member(member, ToClusterMember::Response(request_id, response));
             local.flush();
         });
     });
@@ -143,7 +149,7 @@ impl RuntimeShared {
     /// Sets the handler for requests from other members. Until then all responses are empty.
     pub fn set_member_request_handler(
         &self,
-        handler: impl Fn(RuntimeHandle, Bytes) -> MemberResponseFuture + Send + Sync + 'static,
+        handler: impl Fn(RuntimeHandle, Bytes) -> ClusterMemberResponseFuture + Send + Sync + 'static,
     ) {
         // Only the first call counts.
         let _ = self.responder.handler.set(Box::new(handler));
@@ -182,7 +188,7 @@ impl RuntimeHandle {
     }
 
     /// Groups the given users by the member that owns their slots. Users of this member are left out.
-    pub async fn group_by_remote_member(&self, users: &[BareJid]) -> BTreeMap<MemberId, Vec<BareJid>> {
+    pub async fn group_by_remote_member(&self, users: &[BareJid]) -> BTreeMap<ClusterMemberId, Vec<BareJid>> {
         let mut shares = BTreeMap::<_, Vec<_>>::new();
         let Some(table) = self.table().await else { return shares };
         for user in users {
@@ -208,7 +214,7 @@ impl RuntimeHandle {
 
     /// Sends each of these members its own request. Returns the responses in order, as [`Self::request_all_members`]
     /// does.
-    pub async fn request_each(&self, requests: Vec<(MemberId, Bytes)>) -> Vec<Option<Bytes>> {
+    pub async fn request_each(&self, requests: Vec<(ClusterMemberId, Bytes)>) -> Vec<Option<Bytes>> {
         let count = requests.len();
         let receivers = self.shared.on_arbiter(0, |local| {
             let receivers =

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use stentor_cluster::arbiter::{ArbiterDriver, ToMember};
-use stentor_engine::{MemberId, RequestId};
+use stentor_cluster::arbiter::{ArbiterDriver, ToClusterMember};
+use stentor_engine::{ClusterMemberId, RequestId};
 use tokio::sync::{Semaphore, oneshot};
 
 /// The first byte of a relayed request. All other requests between members are JSON, which has no NUL.
@@ -47,7 +47,7 @@ pub enum RelayError {
 /// Sends a request to a member. The result is `None` if that is not possible.
 #[derive(Message)]
 #[rtype(result = "Option<oneshot::Receiver<Bytes>>")]
-pub(crate) struct RelayRequest(MemberId, Bytes);
+pub(crate) struct RelayRequest(ClusterMemberId, Bytes);
 
 impl Handler<RelayRequest> for ArbiterRouter {
     type Result = MessageResult<RelayRequest>;
@@ -58,7 +58,7 @@ impl Handler<RelayRequest> for ArbiterRouter {
 }
 
 impl LocalArbiter {
-    fn relay(&mut self, member: MemberId, payload: Bytes) -> Option<oneshot::Receiver<Bytes>> {
+    fn relay(&mut self, member: ClusterMemberId, payload: Bytes) -> Option<oneshot::Receiver<Bytes>> {
         if !self.state.table().members().contains_key(&member) {
             return None;
         }
@@ -72,7 +72,7 @@ impl LocalArbiter {
     /// response is empty.
     pub(crate) fn handle_relayed(
         &mut self,
-        member: MemberId,
+        member: ClusterMemberId,
         request_id: RequestId,
         payload: &Bytes,
     ) -> bool {
@@ -82,7 +82,7 @@ impl LocalArbiter {
         let shared = Arc::clone(&self.shared);
         let permit = Arc::clone(&shared.relay.in_flight).try_acquire_owned();
         let (Some(handler), Ok(permit)) = (shared.relay.handler.get(), permit) else {
-            self.send_to_member(member, ToMember::Response(request_id, Bytes::new()));
+            self.send_to_member(member, ToClusterMember::Response(request_id, Bytes::new()));
             return true;
         };
         spawn_response(member, request_id, permit, handler(payload.slice(1..)));
@@ -105,7 +105,7 @@ impl RuntimeShared {
 
 impl RuntimeHandle {
     /// This member.
-    pub fn member(&self) -> MemberId {
+    pub fn member(&self) -> ClusterMemberId {
         self.shared.member
     }
 
@@ -113,7 +113,7 @@ impl RuntimeHandle {
     ///
     /// # Errors
     /// There is no response.
-    pub async fn relay(&self, member: MemberId, request: &[u8]) -> Result<Bytes, RelayError> {
+    pub async fn relay(&self, member: ClusterMemberId, request: &[u8]) -> Result<Bytes, RelayError> {
         let _permit = self.shared.relay.in_flight.try_acquire().map_err(|_| RelayError::Busy)?;
         let router = self.shared.routers.first().ok_or(RelayError::MemberRemoved)?;
         let payload = [&[RELAY_PREFIX], request].concat().into();

@@ -3,8 +3,8 @@
 use crate::federation::PeerDialer;
 use crate::late_handler::LateHandler;
 use crate::limits::{COMMAND_TIMEOUT, hashing_max};
-use crate::member_requests::MemberResponder;
-use crate::members::MemberTransport;
+use crate::member_requests::ClusterMemberResponder;
+use crate::members::ClusterMemberTransport;
 use crate::metrics::{ArbiterMetrics, LatencyMetric, RuntimeCounter};
 use crate::placement::ConnectionPlacement;
 use crate::preload::{self, PreloadQueue};
@@ -21,10 +21,10 @@ use bytes::Bytes;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use stentor_cluster::arbiter::{ArbiterReport, ToArbiter, ToMember, arbiter_of};
+use stentor_cluster::arbiter::{ArbiterReport, ToArbiter, ToClusterMember, arbiter_of};
 use stentor_engine::{
-    CommandReply, EntityCommand, EntityEvent, EntityKey, Histogram, MemberId, QueryResult, RoutingTable,
-    Slot, StoreQuery,
+    ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Histogram, QueryResult,
+    RoutingTable, Slot, StoreQuery,
 };
 use stentor_entity_core::Hosts;
 use stentor_store::{QueryRequest, Store, StoreFailure};
@@ -37,7 +37,7 @@ pub type KeyDeriver = Arc<dyn Fn(&str) -> Option<Bytes> + Send + Sync>;
 
 /// The common state of all arbiters.
 pub struct RuntimeShared {
-    pub(crate) member: MemberId,
+    pub(crate) member: ClusterMemberId,
     pub(crate) routers: Vec<RouterAddress>,
     /// The threads. Each has a counter, and the number of its [`Arc`]s is the thread's load.
     arbiters: Vec<(ArbiterHandle, Arc<AtomicUsize>)>,
@@ -51,14 +51,14 @@ pub struct RuntimeShared {
     /// The counters of each arbiter.
     metrics: Vec<ArbiterMetrics>,
     pub(crate) requests: RuntimeRequests,
-    pub(crate) responder: MemberResponder,
+    pub(crate) responder: ClusterMemberResponder,
     pub(crate) relay: RequestRelay,
     pub(crate) removal_handler: LateHandler<BareJid>,
     pub(crate) call_handler: LateHandler<Stanza>,
     pub(crate) preload_queue: PreloadQueue,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
     table: Arc<RoutingTable>,
-    peers: Option<Arc<dyn MemberTransport>>,
+    peers: Option<Arc<dyn ClusterMemberTransport>>,
     pub(crate) dialer: OnceLock<Arc<dyn PeerDialer>>,
 }
 
@@ -136,7 +136,12 @@ impl RuntimeShared {
     }
 
     /// Sends messages to another member. Returns those that were not accepted.
-    pub(crate) fn send_to(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
+    pub(crate) fn send_to(
+        &self,
+        member: ClusterMemberId,
+        version: u64,
+        items: Vec<ToClusterMember>,
+    ) -> Vec<ToClusterMember> {
         match &self.peers {
             Some(peers) => peers.send(member, version, items),
             None => items,
@@ -269,21 +274,25 @@ impl RuntimeHandle {
 
 /// This process's membership in a cluster, if there is one.
 pub struct ClusterMembership {
-    member: MemberId,
+    member: ClusterMemberId,
     table: Arc<RoutingTable>,
-    peers: Option<Arc<dyn MemberTransport>>,
+    peers: Option<Arc<dyn ClusterMemberTransport>>,
 }
 
 impl ClusterMembership {
     /// A server without a cluster. It owns every slot, and loads users that have something in flight.
     pub fn standalone() -> Self {
-        let member = MemberId(1);
+        let member = ClusterMemberId(1);
         Self { member, table: Arc::new(RoutingTable::standalone(member)), peers: None }
     }
 
     /// A member, with its first table. Its slots in this table are open, and their users that have something in flight
     /// are loaded.
-    pub fn member(member: MemberId, table: Arc<RoutingTable>, transport: Arc<dyn MemberTransport>) -> Self {
+    pub fn member(
+        member: ClusterMemberId,
+        table: Arc<RoutingTable>,
+        transport: Arc<dyn ClusterMemberTransport>,
+    ) -> Self {
         Self { member, table, peers: Some(transport) }
     }
 }
@@ -343,7 +352,7 @@ impl Runtime {
             hashing_permits: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),
             requests: RuntimeRequests::default(),
-            responder: MemberResponder::new(),
+            responder: ClusterMemberResponder::new(),
             relay: RequestRelay::new(),
             removal_handler: LateHandler::new(),
             call_handler: LateHandler::new(),

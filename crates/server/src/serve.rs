@@ -10,12 +10,12 @@ use stentor_admin::monitor::HealthMonitor;
 use stentor_admin::socket::{ControlServer, ControlService};
 use stentor_admin::{AdminContext, CallerQuotas, ProcessControl, ServerPhase};
 use stentor_auth::ServerSecret;
-use stentor_cluster::MembershipEnd;
+use stentor_cluster::ClusterMembershipEnd;
 use stentor_config::{Config, settings_digest};
 use stentor_entity_core::Hosts;
 use stentor_jobs::bytestreams::BytestreamProxy;
 use stentor_jobs::certificates::Keystore;
-use stentor_jobs::domains::{CatalogSync, LocalMembership};
+use stentor_jobs::domains::{CatalogSync, LocalClusterMember};
 use stentor_jobs::providers::{ProviderRegistry, ProviderTable};
 use stentor_jobs::push::{PushAppTable, PushApps};
 use stentor_jobs::webhooks::{WebhookDispatcher, WebhookEndpoints};
@@ -84,7 +84,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     };
     let StartupState { store, membership, joined, secret } = startup_state;
     let slots = UploadSigningKey::derive(&secret.derive("uploads"));
-    let member = joined.as_ref().map(LocalMembership::from_joined);
+    let member = joined.as_ref().map(LocalClusterMember::from_joined);
     let hosts = Arc::new(wiring::hosts_with(&config, &slots, level, &catalog, member.as_ref())?);
     let runtime = Arc::new(start_runtime(&config, hosts, store, membership).await?);
     let administration = runtime.handle();
@@ -261,16 +261,16 @@ async fn run(
 }
 
 /// Resolves when this server is no longer a member. Without a cluster, it never resolves.
-async fn wait_for_membership_end(cluster: Option<&ClusterHandle>) -> MembershipEnd {
+async fn wait_for_membership_end(cluster: Option<&ClusterHandle>) -> ClusterMembershipEnd {
     match cluster {
         Some(cluster) => cluster.ended().await,
         None => std::future::pending().await,
     }
 }
 
-fn membership_error(membership_end: MembershipEnd, runtime: &Runtime) -> ServeError {
+fn membership_error(membership_end: ClusterMembershipEnd, runtime: &Runtime) -> ServeError {
     match membership_end {
-        MembershipEnd::Fenced => {
+        ClusterMembershipEnd::Fenced => {
             let metric = |metric| runtime.handle().counter(metric);
             tracing::warn!(
                 write_sets_refused = metric(RuntimeCounter::Fenced),
@@ -278,9 +278,11 @@ fn membership_error(membership_end: MembershipEnd, runtime: &Runtime) -> ServeEr
                     metric(RuntimeCounter::Withheld).saturating_sub(metric(RuntimeCounter::Released)),
                 "this member was removed from the cluster; its later writes were rejected"
             );
-            ServeError::RestartRequired(MembershipEnd::Fenced.to_string())
+            ServeError::RestartRequired(ClusterMembershipEnd::Fenced.to_string())
         }
-        MembershipEnd::WentBack => ServeError::RestartRequired(MembershipEnd::WentBack.to_string()),
+        ClusterMembershipEnd::WentBack => {
+            ServeError::RestartRequired(ClusterMembershipEnd::WentBack.to_string())
+        }
         other => ServeError::MemberRemoved(other),
     }
 }

@@ -4,16 +4,16 @@
 mod actor;
 mod driver;
 
-use crate::context::{MemberEvent, SimContext};
-use crate::load::MemberMemory;
-use crate::member::MemberOutput;
+use crate::context::{ClusterMemberEvent, SimContext};
+use crate::load::ClusterMemberMemory;
+use crate::member::ClusterMemberOutput;
 use crate::session::SimSession;
 use actor::SimActor;
 pub(crate) use driver::{SimRequester, SimRequests};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_cluster::SessionEnd;
-use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToMember};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToClusterMember};
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{EntityEvent, EntityKey, SessionKey, SupervisorMessage, ToSession};
 use stentor_entity_core::Hosts;
@@ -33,7 +33,7 @@ pub(crate) struct SimArbiter {
 pub(crate) struct SimDriver<'a> {
     pub arbiter: &'a mut SimArbiter,
     pub sim: &'a mut SimContext,
-    pub out: &'a mut MemberOutput,
+    pub out: &'a mut ClusterMemberOutput,
 }
 
 impl SimArbiter {
@@ -44,7 +44,7 @@ impl SimArbiter {
     }
 
     /// Moves its users and its sessions into `memory`. The rest stays.
-    pub(crate) fn move_memory_into(&mut self, memory: &mut MemberMemory) {
+    pub(crate) fn move_memory_into(&mut self, memory: &mut ClusterMemberMemory) {
         let entities = std::mem::take(&mut self.entities);
         let sessions = std::mem::take(&mut self.sessions);
         let owner = |session: &SimSession| self.state.table().owner(session.slot()).member;
@@ -68,37 +68,37 @@ impl SimArbiter {
 }
 
 impl SimDriver<'_> {
-    pub(crate) fn handle(&mut self, event: MemberEvent) {
+    pub(crate) fn handle(&mut self, event: ClusterMemberEvent) {
         match event {
-            MemberEvent::Arbiter(_, message) => self.decide().handle(message),
-            MemberEvent::Event(key, event) => self.decide().dispatch(EventSource::Member, key, event),
-            MemberEvent::Peer(key, epoch, event) => {
+            ClusterMemberEvent::Arbiter(_, message) => self.decide().handle(message),
+            ClusterMemberEvent::Event(key, event) => self.decide().dispatch(EventSource::Member, key, event),
+            ClusterMemberEvent::Peer(key, epoch, event) => {
                 self.decide().deliver_own(&key, epoch, EntityEvent::Peer(event))
             }
-            MemberEvent::Mailbox(key, number, message) => {
+            ClusterMemberEvent::Mailbox(key, number, message) => {
                 self.handle_supervisor_message(&key, number, message)
             }
-            MemberEvent::Offer(table, offer) => {
+            ClusterMemberEvent::Offer(table, offer) => {
                 if let Some(epoch) = self.decide().epoch_for_offer(&offer.recipient, table) {
                     self.post(&offer.recipient, epoch, SupervisorMessage::Offer(Arc::clone(&offer)));
                 }
             }
-            MemberEvent::Rows(key, epoch, token, rows) => {
+            ClusterMemberEvent::Rows(key, epoch, token, rows) => {
                 self.decide().on_query_result(&key, epoch, token, rows)
             }
-            MemberEvent::Timer(_, timer) => self.decide().on_timer(timer),
-            MemberEvent::Session(serial, message) => self.deliver_to_session(serial, message),
-            MemberEvent::Wire(serial, input) => {
+            ClusterMemberEvent::Timer(_, timer) => self.decide().on_timer(timer),
+            ClusterMemberEvent::Session(serial, message) => self.deliver_to_session(serial, message),
+            ClusterMemberEvent::Wire(serial, input) => {
                 self.with_session(serial, |session, sim| session.read(input, sim))
             }
-            MemberEvent::Flushed(serial, n) => {
+            ClusterMemberEvent::Flushed(serial, n) => {
                 self.with_session(serial, |session, sim| session.on_flushed(n, sim))
             }
-            MemberEvent::Cut(serial) => self.with_session(serial, SimSession::on_connection_lost),
-            MemberEvent::SessionTimer(serial, timer) => {
+            ClusterMemberEvent::Cut(serial) => self.with_session(serial, SimSession::on_connection_lost),
+            ClusterMemberEvent::SessionTimer(serial, timer) => {
                 self.with_session(serial, |session, sim| session.on_timer(timer, sim));
             }
-            MemberEvent::End(_) => {
+            ClusterMemberEvent::End(_) => {
                 let sessions: Vec<u64> = self.arbiter.sessions.keys().copied().collect();
                 for serial in sessions {
                     self.with_session(serial, SimSession::on_connection_lost);
@@ -109,9 +109,9 @@ impl SimDriver<'_> {
     }
 
     /// Handles a message to another member that did not fit on the link.
-    pub(crate) fn on_send_failed(&mut self, item: ToMember) {
+    pub(crate) fn on_send_failed(&mut self, item: ToClusterMember) {
         self.sim.trace(|| format!("not sent: {item:?}"));
-        if let ToMember::Event { event: EntityEvent::Relay(stanza), .. } = &item {
+        if let ToClusterMember::Event { event: EntityEvent::Relay(stanza), .. } = &item {
             self.sim.coverage.lost_errors += u64::from(stanza.is_error());
         }
         self.decide().on_send_failed(item);

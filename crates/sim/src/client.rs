@@ -8,7 +8,9 @@ mod phone;
 mod presence;
 mod remote;
 
-use crate::context::{FromClient, FromServer, MemberEvent, ProcessId, SimContext, SimEvent, SimMessageId};
+use crate::context::{
+    ClusterMemberEvent, FromClient, FromServer, ProcessId, SimContext, SimEvent, SimMessageId,
+};
 use crate::member::DOMAIN;
 use crate::plan::EVICTING_LIMIT_MIN;
 use crate::presence::PresencePeriod;
@@ -383,7 +385,7 @@ impl SimClient {
         self.record_lost(phase, sim);
         if sim.random.chance(700) {
             let delay = sim.random.below(10_000);
-            sim.send_connection_event(self.process_id, delay, MemberEvent::Cut(connection));
+            sim.send_connection_event(self.process_id, delay, ClusterMemberEvent::Cut(connection));
         }
         if self.stream.as_ref().is_some_and(|stream| stream.id.is_none()) {
             self.abandon_stream(sim);
@@ -399,7 +401,7 @@ impl SimClient {
         sim.coverage.abandoned_logins += 1;
         self.silent_until = sim.queue.now() + sim.random.between(1_000, 30_000);
         let delay = sim.random.below(60_000);
-        sim.send_connection_event(self.process_id, delay, MemberEvent::Cut(connection));
+        sim.send_connection_event(self.process_id, delay, ClusterMemberEvent::Cut(connection));
     }
 
     /// The stream has ended, and the client will not learn how many of its stanzas were handled.

@@ -17,13 +17,13 @@ use std::fmt;
 use stentor_cluster::RegisterRequestKind;
 use stentor_cluster::arbiter::arbiter_of;
 use stentor_engine::{
-    Attachment, EntityEvent, EntityKey, Epoch, LogId, MemberId, Now, RegistryResponse, Slot, StreamEnd,
-    StreamId,
+    Attachment, ClusterMemberId, EntityEvent, EntityKey, Epoch, LogId, Now, RegistryResponse, Slot,
+    StreamEnd, StreamId,
 };
 use stentor_store::{OwnerList, PreloadReason, SimulatedDisk};
 use stentor_xmpp::{BareJid, FullJid, Stanza, StanzaCounter};
 
-pub(crate) use crate::member_event::{MemberEvent, SimSessionTimer};
+pub(crate) use crate::member_event::{ClusterMemberEvent, SimSessionTimer};
 pub(crate) use crate::shared_store::ToStore;
 
 /// The Unix time at the beginning of a run, in milliseconds.
@@ -65,19 +65,19 @@ pub(crate) enum SimEvent {
 #[derive(Debug)]
 pub(crate) enum ToProcess {
     /// An event for the member in it.
-    Member(MemberEvent),
+    Member(ClusterMemberEvent),
     /// A response from the registry.
     Reply(RegisterRequestKind, RegistryResponse),
     /// A deadline may have passed.
     Tick,
     /// A requested connection to a member is open, or could not be opened.
-    Connected(MemberId, Option<u64>),
+    Connected(ClusterMemberId, Option<u64>),
     /// Bytes from a connection between members.
     Bytes(u64, Bytes),
     /// A connection between members was closed.
     Closed(u64),
     /// A message on a connection with the other cluster. It is dropped if the connection has ended.
-    Peer(u64, MemberEvent),
+    Peer(u64, ClusterMemberEvent),
     /// A datagram, with the process that sent it.
     Datagram(usize, Vec<u8>),
     /// The process must hand over its slots.
@@ -169,7 +169,7 @@ pub(crate) struct SimContext {
     /// Processes that serve clients.
     pub serving: Vec<ProcessId>,
     /// The process of every member that has ever joined.
-    pub members: BTreeMap<MemberId, ProcessId>,
+    pub members: BTreeMap<ClusterMemberId, ProcessId>,
     /// The process that is draining for a planned shutdown, if there is one.
     pub draining: Option<ProcessId>,
     /// True if faults and load have ended.
@@ -263,7 +263,7 @@ impl SimContext {
     }
 
     /// Sends a message within the process. Messages from one source to one target keep their order.
-    pub(crate) fn send(&mut self, from: SimEndpoint, to: SimEndpoint, event: MemberEvent) {
+    pub(crate) fn send(&mut self, from: SimEndpoint, to: SimEndpoint, event: ClusterMemberEvent) {
         let is_held_up = self.random.chance(self.plan.delay_rate);
         let most = if is_held_up { self.plan.delay_max } else { 1 };
         let delay = self.random.below(most + 1);
@@ -272,7 +272,7 @@ impl SimContext {
     }
 
     /// Schedules an event for the member, after a delay on the process's clock. It is not ordered with other events.
-    pub(crate) fn after(&mut self, delay: u64, event: MemberEvent) {
+    pub(crate) fn after(&mut self, delay: u64, event: ClusterMemberEvent) {
         self.schedule(delay, ToProcess::Member(event));
     }
 
@@ -285,7 +285,7 @@ impl SimContext {
     /// Sends a client's output to its session.
     pub(crate) fn send_from_client(&mut self, to: ProcessId, connection: u64, event: FromClient) {
         let delay = self.random.below(self.plan.client_delay_max + 1);
-        let event = SimEvent::Process(to, ToProcess::Member(MemberEvent::Wire(connection, event)));
+        let event = SimEvent::Process(to, ToProcess::Member(ClusterMemberEvent::Wire(connection, event)));
         self.queue.send(
             to.index,
             SimEndpoint::Client(connection),
@@ -296,12 +296,12 @@ impl SimContext {
     }
 
     /// Sends an event about a connection to a process. It does not come from the client.
-    pub(crate) fn send_connection_event(&mut self, to: ProcessId, delay: u64, event: MemberEvent) {
+    pub(crate) fn send_connection_event(&mut self, to: ProcessId, delay: u64, event: ClusterMemberEvent) {
         self.queue.after(delay, SimEvent::Process(to, ToProcess::Member(event)));
     }
 
     /// Checks an effect that an entity has released. Only the owner of its slot may release one.
-    pub(crate) fn check_release(&mut self, owner: &EntityKey, member: MemberId, epoch: Epoch) {
+    pub(crate) fn check_release(&mut self, owner: &EntityKey, member: ClusterMemberId, epoch: Epoch) {
         if self.is_shared() {
             let owns = self.disk.applied().table().owner(owner.slot());
             if (owns.member, owns.epoch) != (Some(member), epoch) {

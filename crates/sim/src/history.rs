@@ -8,8 +8,8 @@ use crate::remote_cluster::is_remote;
 use crate::scripts::host_key;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
-    CommitError, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, LogId, MemberId, Slot, StoreWrite,
-    UnsettledRanges, WriteBatch,
+    ClusterMemberId, CommitError, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, LogId, Slot,
+    StoreWrite, UnsettledRanges, WriteBatch,
 };
 use stentor_store::LaneId;
 use stentor_xmpp::{BareJid, Jid};
@@ -75,7 +75,7 @@ pub(crate) struct MessageHistory {
     /// The last committed batch of each lane.
     lanes: BTreeMap<LaneId, u64>,
     /// The last writer in each slot.
-    writers: BTreeMap<Slot, (Epoch, MemberId)>,
+    writers: BTreeMap<Slot, (Epoch, ClusterMemberId)>,
     /// The messages in the room, by their position in the log.
     room_messages: BTreeMap<RoomMessageId, u64>,
     /// The items of the node, by their position in it.

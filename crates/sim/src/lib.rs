@@ -44,5 +44,5 @@ mod wire;
 mod world;
 
 pub use coverage::{Coverage, CoverageScope};
-pub use load::{MemberMemory, OpaqueData, run_load};
+pub use load::{ClusterMemberMemory, OpaqueData, run_load};
 pub use world::{SimFailure, SimOptions, run};

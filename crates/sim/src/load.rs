@@ -4,10 +4,12 @@
 
 mod memory;
 
-pub use memory::{MemberMemory, OpaqueData};
+pub use memory::{ClusterMemberMemory, OpaqueData};
 
 use crate::client::account;
-use crate::context::{FromClient, FromServer, MemberEvent, ProcessId, SimContext, SimEvent, ToProcess};
+use crate::context::{
+    ClusterMemberEvent, FromClient, FromServer, ProcessId, SimContext, SimEvent, ToProcess,
+};
 use crate::member::ProcessExit;
 use crate::plan::SimPlan;
 use crate::process::SimProcess;
@@ -59,7 +61,7 @@ struct LoadSimulation {
 ///
 /// # Errors
 /// Something went wrong, which must not happen here.
-pub fn run_load(members: usize, users: usize) -> Result<Vec<MemberMemory>, String> {
+pub fn run_load(members: usize, users: usize) -> Result<Vec<ClusterMemberMemory>, String> {
     let mut simulation = LoadSimulation::new(members, users);
     simulation.wait_until_stable()?;
     let before = unexpected_events(&simulation.sim);
@@ -179,7 +181,7 @@ impl LoadSimulation {
             let (process_id, _) = self.route(self.begun);
             let create =
                 EntityEvent::Command(RequestId(0), EntityCommand::CreateAccount(Bytes::from_static(b"{}")));
-            let create = MemberEvent::Event(user(self.begun), create);
+            let create = ClusterMemberEvent::Event(user(self.begun), create);
             self.sim.send_connection_event(process_id, 0, create);
             self.sim.queue.after(CONNECT_DELAY, SimEvent::Wake(self.begun));
             self.begun += 1;

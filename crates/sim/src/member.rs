@@ -3,17 +3,17 @@
 //! threads.
 
 use crate::arbiter::{SimArbiter, SimDriver, SimRequester, SimRequests};
-use crate::context::{FromClient, MemberEvent, SimContext, ToStore};
+use crate::context::{ClusterMemberEvent, FromClient, SimContext, ToStore};
 use crate::listeners::webhook;
-use crate::load::MemberMemory;
+use crate::load::ClusterMemberMemory;
 use crate::session::SimSession;
 use crate::{remote_cluster, scripts};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{ArbiterDriver, ArbiterReport, ArbiterState, ToMember};
+use stentor_cluster::arbiter::{ArbiterDriver, ArbiterReport, ArbiterState, ToClusterMember};
 use stentor_engine::{
-    CommitError, CommitOutcome, EntityCommand, EntityEvent, EntityKey, FormatLevel, InjectedBugs,
-    LaneScheduler, MemberId, RoutingTable, WriteBatch,
+    ClusterMemberId, CommitError, CommitOutcome, EntityCommand, EntityEvent, EntityKey, FormatLevel,
+    InjectedBugs, LaneScheduler, RoutingTable, WriteBatch,
 };
 use stentor_entities::KINDS;
 use stentor_entity_core::{
@@ -30,7 +30,7 @@ pub(crate) struct ProcessExit;
 
 /// One incarnation of a member.
 #[derive(Debug)]
-pub(crate) struct SimMember {
+pub(crate) struct SimClusterMember {
     /// Its lane, if the store is shared.
     lane_id: Option<LaneId>,
     hosts: Arc<Hosts>,
@@ -45,25 +45,25 @@ pub(crate) struct SimMember {
 
 /// A message for another member.
 #[derive(Debug)]
-pub(crate) struct MemberEnvelope {
+pub(crate) struct ClusterMemberEnvelope {
     /// The arbiter that sends it, and the version of that arbiter's table.
     pub from: u16,
     pub table: u64,
-    pub to: MemberId,
-    pub message: ToMember,
+    pub to: ClusterMemberId,
+    pub message: ToClusterMember,
 }
 
 /// The results of an event for the rest of the process.
 #[derive(Debug, Default)]
-pub(crate) struct MemberOutput {
-    pub envelopes: Vec<MemberEnvelope>,
+pub(crate) struct ClusterMemberOutput {
+    pub envelopes: Vec<ClusterMemberEnvelope>,
     pub reports: Vec<ArbiterReport>,
 }
 
-impl SimMember {
+impl SimClusterMember {
     /// Starts a member with its first table. All its own slots are open.
     pub(crate) fn start(
-        me: MemberId,
+        me: ClusterMemberId,
         table: &Arc<RoutingTable>,
         sim: &mut SimContext,
         injected_bugs: InjectedBugs,
@@ -127,36 +127,36 @@ impl SimMember {
     /// Handles an event.
     pub(crate) fn handle(
         &mut self,
-        event: MemberEvent,
+        event: ClusterMemberEvent,
         sim: &mut SimContext,
-        out: &mut MemberOutput,
+        out: &mut ClusterMemberOutput,
     ) -> Result<(), ProcessExit> {
         match event {
-            MemberEvent::Set(set) => {
+            ClusterMemberEvent::Set(set) => {
                 if let Some(settled) = self.lane.push(set) {
                     self.report(vec![settled], sim, out);
                 }
                 self.commit(sim);
             }
-            MemberEvent::Committed { fails: true } => {
+            ClusterMemberEvent::Committed { fails: true } => {
                 sim.coverage.failed_commits += 1;
                 return Err(ProcessExit);
             }
-            MemberEvent::Committed { fails: false } => {
+            ClusterMemberEvent::Committed { fails: false } => {
                 sim.disk.sync();
                 if let Some((_, batch)) = &self.batch {
                     sim.history.on_durable(batch);
                 }
                 self.on_committed(Vec::new(), sim, out);
             }
-            MemberEvent::Rejected(refused) => {
+            ClusterMemberEvent::Rejected(refused) => {
                 if self.lane_id.is_some_and(|lane| !sim.disk.applied().has_lane(lane)) {
                     // The store has refused this member for good, because it was fenced.
                     return Err(ProcessExit);
                 }
                 self.on_committed(refused, sim, out);
             }
-            MemberEvent::Wire(serial, FromClient::Open { client, slow, is_unmanaged, user }) => {
+            ClusterMemberEvent::Wire(serial, FromClient::Open { client, slow, is_unmanaged, user }) => {
                 sim.history.connected(&user, is_unmanaged);
                 let arbiter = (serial % u64::from(sim.plan.arbiters)) as u16;
                 if let Some(arbiter) = self.arbiters.get_mut(usize::from(arbiter)) {
@@ -167,30 +167,32 @@ impl SimMember {
                     });
                 }
             }
-            MemberEvent::OperatorRequest(user) => {
+            ClusterMemberEvent::OperatorRequest(user) => {
                 if let Some(request_id) = self.requests.register(SimRequester::Operator) {
                     let request = EntityEvent::Command(request_id, EntityCommand::Describe);
-                    return self.handle(MemberEvent::Event(user, request), sim, out);
+                    return self.handle(ClusterMemberEvent::Event(user, request), sim, out);
                 }
             }
-            MemberEvent::ScriptAction(queue, submission) => {
+            ClusterMemberEvent::ScriptAction(queue, submission) => {
                 if let Some(request_id) = self.requests.register(SimRequester::ScriptWorker(queue)) {
                     let request = EntityEvent::Command(request_id, submission);
-                    return self.handle(MemberEvent::Event(scripts::host_key(), request), sim, out);
+                    return self.handle(ClusterMemberEvent::Event(scripts::host_key(), request), sim, out);
                 }
             }
-            MemberEvent::RemoteStanza(connection, stanza) => {
+            ClusterMemberEvent::RemoteStanza(connection, stanza) => {
                 let new = || (InboundQueue::new(connection), None);
                 self.incoming.entry(connection).or_insert_with(new).0.push(&self.hosts, stanza);
                 return self.dispatch_remote_stanzas(connection, sim, out);
             }
-            MemberEvent::Delivered(connection, number, reply) => {
+            ClusterMemberEvent::Delivered(connection, number, reply) => {
                 if let Some((inbound_queue, _)) = self.incoming.get_mut(&connection) {
                     inbound_queue.on_reply(sim.time().monotonic, number, Some(&reply));
                 }
                 return self.dispatch_remote_stanzas(connection, sim, out);
             }
-            MemberEvent::Retry(connection) => return self.dispatch_remote_stanzas(connection, sim, out),
+            ClusterMemberEvent::Retry(connection) => {
+                return self.dispatch_remote_stanzas(connection, sim, out);
+            }
             event => {
                 let number = arbiter_of(&event, sim);
                 if let Some(arbiter) = number.and_then(|number| self.arbiters.get_mut(usize::from(number))) {
@@ -206,7 +208,7 @@ impl SimMember {
         &mut self,
         connection: u64,
         sim: &mut SimContext,
-        out: &mut MemberOutput,
+        out: &mut ClusterMemberOutput,
     ) -> Result<(), ProcessExit> {
         let Some((incoming, timer)) = self.incoming.get_mut(&connection) else { return Ok(()) };
         let now = sim.time().monotonic;
@@ -217,7 +219,7 @@ impl SimMember {
         }
         if let Some(due) = incoming.next_deadline().filter(|due| timer.is_none_or(|at| *due < at)) {
             *timer = Some(due);
-            sim.after(due.saturating_sub(now), MemberEvent::Retry(connection));
+            sim.after(due.saturating_sub(now), ClusterMemberEvent::Retry(connection));
         }
         for dispatch in dispatches {
             let (key, event) = match dispatch {
@@ -228,7 +230,7 @@ impl SimMember {
                     (key, EntityEvent::Command(request_id, EntityCommand::Deliver(delivery)))
                 }
             };
-            self.handle(MemberEvent::Event(key, event), sim, out)?;
+            self.handle(ClusterMemberEvent::Event(key, event), sim, out)?;
         }
         Ok(())
     }
@@ -237,9 +239,9 @@ impl SimMember {
     pub(crate) fn on_send_failed(
         &mut self,
         from: u16,
-        item: ToMember,
+        item: ToClusterMember,
         sim: &mut SimContext,
-        out: &mut MemberOutput,
+        out: &mut ClusterMemberOutput,
     ) {
         if let Some(arbiter) = self.arbiters.get_mut(usize::from(from)) {
             SimDriver { arbiter, sim, out }.on_send_failed(item);
@@ -265,7 +267,7 @@ impl SimMember {
     }
 
     /// Moves the users and sessions of all arbiters into `memory`.
-    pub(crate) fn move_memory_into(&mut self, memory: &mut MemberMemory) {
+    pub(crate) fn move_memory_into(&mut self, memory: &mut ClusterMemberMemory) {
         for arbiter in self.arbiters.iter_mut() {
             arbiter.move_memory_into(memory);
         }
@@ -303,7 +305,7 @@ impl SimMember {
                 }
                 let fails = sim.random.chance(sim.plan.commit_fails);
                 let delay = sim.random.below(sim.plan.commit_time_max + 1);
-                sim.after(delay, MemberEvent::Committed { fails });
+                sim.after(delay, ClusterMemberEvent::Committed { fails });
             }
         }
         self.batch = Some((refused, batch));
@@ -314,7 +316,7 @@ impl SimMember {
         &mut self,
         also: Vec<(EntityKey, CommitError)>,
         sim: &mut SimContext,
-        out: &mut MemberOutput,
+        out: &mut ClusterMemberOutput,
     ) {
         let Some((mut refused, _)) = self.batch.take() else { return };
         refused.extend(also);
@@ -323,7 +325,12 @@ impl SimMember {
         self.commit(sim);
     }
 
-    fn report(&mut self, commit_outcome: Vec<CommitOutcome>, sim: &mut SimContext, out: &mut MemberOutput) {
+    fn report(
+        &mut self,
+        commit_outcome: Vec<CommitOutcome>,
+        sim: &mut SimContext,
+        out: &mut ClusterMemberOutput,
+    ) {
         for CommitOutcome { owner, epoch, ticket, result, .. } in commit_outcome {
             if let Some(arbiter) = self.arbiters.get_mut(usize::from(sim.arbiter_of(&owner))) {
                 SimDriver { arbiter, sim, out }.decide().on_committed(&owner, epoch, ticket, result);
@@ -333,28 +340,28 @@ impl SimMember {
 }
 
 /// The arbiter that handles an event.
-fn arbiter_of(event: &MemberEvent, sim: &SimContext) -> Option<u16> {
+fn arbiter_of(event: &ClusterMemberEvent, sim: &SimContext) -> Option<u16> {
     Some(match event {
-        MemberEvent::Event(key, _)
-        | MemberEvent::Mailbox(key, ..)
-        | MemberEvent::Rows(key, ..)
-        | MemberEvent::Peer(key, ..) => sim.arbiter_of(key),
-        MemberEvent::Offer(_, offer) => sim.arbiter_of(&offer.recipient),
-        MemberEvent::Session(serial, _)
-        | MemberEvent::Wire(serial, _)
-        | MemberEvent::Flushed(serial, _)
-        | MemberEvent::Cut(serial)
-        | MemberEvent::SessionTimer(serial, _) => (serial % u64::from(sim.plan.arbiters)) as u16,
-        MemberEvent::Arbiter(arbiter, _) | MemberEvent::Timer(arbiter, _) | MemberEvent::End(arbiter) => {
-            *arbiter
-        }
-        MemberEvent::OperatorRequest(_)
-        | MemberEvent::ScriptAction(..)
-        | MemberEvent::RemoteStanza(..)
-        | MemberEvent::Delivered(..)
-        | MemberEvent::Retry(_)
-        | MemberEvent::Set(_)
-        | MemberEvent::Committed { .. }
-        | MemberEvent::Rejected(_) => return None,
+        ClusterMemberEvent::Event(key, _)
+        | ClusterMemberEvent::Mailbox(key, ..)
+        | ClusterMemberEvent::Rows(key, ..)
+        | ClusterMemberEvent::Peer(key, ..) => sim.arbiter_of(key),
+        ClusterMemberEvent::Offer(_, offer) => sim.arbiter_of(&offer.recipient),
+        ClusterMemberEvent::Session(serial, _)
+        | ClusterMemberEvent::Wire(serial, _)
+        | ClusterMemberEvent::Flushed(serial, _)
+        | ClusterMemberEvent::Cut(serial)
+        | ClusterMemberEvent::SessionTimer(serial, _) => (serial % u64::from(sim.plan.arbiters)) as u16,
+        ClusterMemberEvent::Arbiter(arbiter, _)
+        | ClusterMemberEvent::Timer(arbiter, _)
+        | ClusterMemberEvent::End(arbiter) => *arbiter,
+        ClusterMemberEvent::OperatorRequest(_)
+        | ClusterMemberEvent::ScriptAction(..)
+        | ClusterMemberEvent::RemoteStanza(..)
+        | ClusterMemberEvent::Delivered(..)
+        | ClusterMemberEvent::Retry(_)
+        | ClusterMemberEvent::Set(_)
+        | ClusterMemberEvent::Committed { .. }
+        | ClusterMemberEvent::Rejected(_) => return None,
     })
 }

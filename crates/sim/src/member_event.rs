@@ -10,7 +10,7 @@ use stentor_xmpp::Stanza;
 
 /// A message for a member, its store or its sessions.
 #[derive(Debug)]
-pub(crate) enum MemberEvent {
+pub(crate) enum ClusterMemberEvent {
     /// To this arbiter, from another arbiter or from the code that manages the member's part in the cluster.
     Arbiter(u16, ToArbiter),
     /// An event for an entity, from an operator.

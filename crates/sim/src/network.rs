@@ -7,7 +7,7 @@ use crate::queue::SimEndpoint;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_cluster::limits::PEER_TIMEOUT_MS;
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// The state of the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl SimNetwork {
 
 impl SimContext {
     /// Opens a connection from this process to the process `to`, for the link with `member`.
-    pub(crate) fn connect(&mut self, member: MemberId, to: usize) {
+    pub(crate) fn connect(&mut self, member: ClusterMemberId, to: usize) {
         if self.network.are_partitioned(self.current_process.index, to) {
             // No response arrives, not even a refusal.
             return;

@@ -11,7 +11,7 @@
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use stentor_engine::{MemberId, SessionKey, UnconfirmedStanza};
+use stentor_engine::{ClusterMemberId, SessionKey, UnconfirmedStanza};
 use stentor_xmpp::{PresenceType, Stanza, StanzaKind, ns};
 
 /// The time during which a client is available. It ends when the client sends unavailable presence, or when its stream
@@ -67,7 +67,7 @@ pub(crate) struct PresenceChecker {
     /// The sessions that were aborted because a link was full, and that may never be told.
     aborted_sessions: BTreeSet<SessionKey>,
     /// The sessions that were aborted because a link was full while it was up, by the member that aborted them.
-    queued_aborts: BTreeMap<MemberId, Vec<SessionKey>>,
+    queued_aborts: BTreeMap<ClusterMemberId, Vec<SessionKey>>,
     /// For each attaching session: the number of its unconfirmed unavailable presence, and the period that follows it.
     unconfirmed_unavailable: BTreeMap<SessionKey, (u64, PresencePeriod)>,
 }
@@ -114,12 +114,12 @@ impl PresenceChecker {
 
     /// A message to this session has found no room on a link that is up. Its user entity gives the session up, and
     /// the message that ends the session waits in the sender's queue, for example until a paused member continues.
-    pub(crate) fn on_abort_queued(&mut self, sender: MemberId, session: SessionKey) {
+    pub(crate) fn on_abort_queued(&mut self, sender: ClusterMemberId, session: SessionKey) {
         self.queued_aborts.entry(sender).or_default().push(session);
     }
 
     /// A member was removed from the cluster. The messages that it had not delivered are lost.
-    pub(crate) fn on_member_removed(&mut self, member: MemberId) {
+    pub(crate) fn on_member_removed(&mut self, member: ClusterMemberId) {
         if let Some(sessions) = self.queued_aborts.remove(&member) {
             self.aborted_sessions.extend(sessions);
         }

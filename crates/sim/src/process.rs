@@ -4,23 +4,26 @@
 mod gossip;
 mod links;
 
-use crate::context::{MemberEvent, ProcessClock, ProcessId, SimContext, ToProcess, ToStore};
+use crate::context::{ClusterMemberEvent, ProcessClock, ProcessId, SimContext, ToProcess, ToStore};
 use crate::listeners::groups_key;
-use crate::load::MemberMemory;
-use crate::member::{MemberEnvelope, MemberOutput, ProcessExit, SimMember};
+use crate::load::ClusterMemberMemory;
+use crate::member::{ClusterMemberEnvelope, ClusterMemberOutput, ProcessExit, SimClusterMember};
 use crate::queue::SimEndpoint;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use links::SimLinks;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use stentor_cluster::arbiter::{
-    ArbiterBarrier, ArbiterReport, HandoverProgress, ToArbiter, ToMember, group_by_arbiter, rerouted, unpack,
+    ArbiterBarrier, ArbiterReport, HandoverProgress, ToArbiter, ToClusterMember, group_by_arbiter, rerouted,
+    unpack,
 };
 use stentor_cluster::wire::FramePayload;
-use stentor_cluster::{CoordinatorAction, Gossip, GossipHint, MembershipEnd, PeerMessage, SlotCoordinator};
+use stentor_cluster::{
+    ClusterMembershipEnd, CoordinatorAction, Gossip, GossipHint, PeerMessage, SlotCoordinator,
+};
 use stentor_engine::{
-    EntityCommand, EntityEvent, FormatLevel, InjectedBugs, MemberId, MemberInfo, RequestId, RoutingTable,
-    Slot,
+    ClusterMemberId, ClusterMemberInfo, EntityCommand, EntityEvent, FormatLevel, InjectedBugs, RequestId,
+    RoutingTable, Slot,
 };
 
 /// A simulated process.
@@ -33,13 +36,13 @@ pub(crate) struct SimProcess {
     injected_bugs: InjectedBugs,
     /// `None` in a server without a cluster.
     coordinator: Option<SlotCoordinator>,
-    id: Option<MemberId>,
-    member: Option<SimMember>,
+    id: Option<ClusterMemberId>,
+    member: Option<SimClusterMember>,
     links: SimLinks,
     /// None before it has joined.
     gossip: Option<Gossip>,
     /// The members that its gossip has reported as dead or suspected.
-    suspected: BTreeSet<MemberId>,
+    suspected: BTreeSet<ClusterMemberId>,
     /// The version of the installed table.
     version: u64,
     /// The reports of its arbiters.
@@ -51,10 +54,10 @@ pub(crate) struct SimProcess {
 const LEAVE_DELAY: u64 = 1_000;
 
 /// The address of a process in the table. The port is its number.
-fn info(at: usize) -> MemberInfo {
+fn info(at: usize) -> ClusterMemberInfo {
     let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), at as u16);
     let name = format!("m{at}").into();
-    MemberInfo {
+    ClusterMemberInfo {
         name,
         link: address,
         gossip: address,
@@ -72,7 +75,7 @@ impl SimProcess {
         sim.clock = sim.boot();
         sim.network.alive.insert(process_id.index, process_id.incarnation);
         let is_shared = sim.is_shared();
-        let info = MemberInfo { levels: sim.choose_program(), ..info(process_id.index) };
+        let info = ClusterMemberInfo { levels: sim.choose_program(), ..info(process_id.index) };
         let mut process = Self {
             process_id,
             clock: sim.clock,
@@ -91,9 +94,9 @@ impl SimProcess {
         if is_shared {
             sim.schedule(0, ToProcess::Tick);
         } else {
-            let me = MemberId(u64::from(process_id.incarnation));
+            let me = ClusterMemberId(u64::from(process_id.incarnation));
             let table = Arc::new(RoutingTable::standalone(me));
-            process.member = Some(SimMember::start(me, &table, sim, injected_bugs));
+            process.member = Some(SimClusterMember::start(me, &table, sim, injected_bugs));
             // A server loads its senders when it starts. Clients load the users, but may never address these entities.
             let groups = sim.listeners.is_some().then(groups_key);
             // The host can have unconfirmed messages of scripts only after a restart.
@@ -103,7 +106,7 @@ impl SimProcess {
                 sim.send_connection_event(
                     process_id,
                     0,
-                    MemberEvent::Event(key, EntityEvent::Command(RequestId(0), EntityCommand::Flush)),
+                    ClusterMemberEvent::Event(key, EntityEvent::Command(RequestId(0), EntityCommand::Flush)),
                 );
             }
         }
@@ -111,7 +114,7 @@ impl SimProcess {
     }
 
     /// The member in this process, once it has joined.
-    pub(crate) fn member(&self) -> Option<&SimMember> {
+    pub(crate) fn member(&self) -> Option<&SimClusterMember> {
         self.member.as_ref()
     }
 
@@ -123,8 +126,8 @@ impl SimProcess {
     }
 
     /// Returns the data of the process, divided into users, sessions and the rest.
-    pub(crate) fn into_memory(mut self) -> MemberMemory {
-        let mut memory = MemberMemory::default();
+    pub(crate) fn into_memory(mut self) -> ClusterMemberMemory {
+        let mut memory = ClusterMemberMemory::default();
         if let Some(member) = &mut self.member {
             member.move_memory_into(&mut memory);
         }
@@ -140,7 +143,7 @@ impl SimProcess {
     pub(crate) fn handle(&mut self, event: ToProcess, sim: &mut SimContext) -> Result<(), ProcessExit> {
         let now = sim.time().monotonic;
         sim.may_release = self.may_release(now);
-        let mut out = MemberOutput::default();
+        let mut out = ClusterMemberOutput::default();
         match event {
             ToProcess::Member(event) | ToProcess::Peer(_, event) => {
                 if let Some(member) = &mut self.member {
@@ -190,7 +193,7 @@ impl SimProcess {
     fn run_until_idle(
         &mut self,
         now: u64,
-        mut out: MemberOutput,
+        mut out: ClusterMemberOutput,
         sim: &mut SimContext,
     ) -> Result<(), ProcessExit> {
         if self.coordinator.is_none() {
@@ -226,9 +229,13 @@ impl SimProcess {
 
     /// Puts the arbiters' messages to other members on the links. Returns the messages that found no room. Messages
     /// without a link are routed again if there is a newer table, and otherwise returned as well.
-    fn send(&mut self, envelopes: Vec<MemberEnvelope>, sim: &mut SimContext) -> Vec<(u16, ToMember)> {
-        let mut batches: BTreeMap<(u16, MemberId, u64), Vec<ToMember>> = BTreeMap::new();
-        for MemberEnvelope { from, table, to, message } in envelopes {
+    fn send(
+        &mut self,
+        envelopes: Vec<ClusterMemberEnvelope>,
+        sim: &mut SimContext,
+    ) -> Vec<(u16, ToClusterMember)> {
+        let mut batches: BTreeMap<(u16, ClusterMemberId, u64), Vec<ToClusterMember>> = BTreeMap::new();
+        for ClusterMemberEnvelope { from, table, to, message } in envelopes {
             batches.entry((from, to, table)).or_default().push(message);
         }
         let mut unsent = Vec::new();
@@ -241,7 +248,7 @@ impl SimProcess {
                 Ok(items) | Err(items) => items,
             };
             for item in items {
-                if let ToMember::Session { owner: Some(_), session, .. } = &item {
+                if let ToClusterMember::Session { owner: Some(_), session, .. } = &item {
                     if !self.links.is_up(to) {
                         sim.presence.on_session_aborted(*session);
                     } else if let Some(sender) = self.id {
@@ -325,13 +332,13 @@ impl SimProcess {
                         sim.send(
                             SimEndpoint::Process,
                             SimEndpoint::Arbiter(arbiter),
-                            MemberEvent::End(arbiter),
+                            ClusterMemberEvent::End(arbiter),
                         );
                     }
                     sim.schedule(LEAVE_DELAY, ToProcess::Leave);
                 }
                 CoordinatorAction::Ended(membership_end) => {
-                    sim.coverage.left += u64::from(membership_end == MembershipEnd::Left);
+                    sim.coverage.left += u64::from(membership_end == ClusterMembershipEnd::Left);
                     return Err(ProcessExit);
                 }
             }
@@ -342,7 +349,7 @@ impl SimProcess {
     fn notify_arbiters(&self, message: impl Fn() -> ToArbiter, sim: &mut SimContext) {
         if self.member.is_some() {
             for arbiter in 0..sim.plan.arbiters {
-                let event = MemberEvent::Arbiter(arbiter, message());
+                let event = ClusterMemberEvent::Arbiter(arbiter, message());
                 sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), event);
             }
         }
@@ -355,7 +362,7 @@ impl SimProcess {
         self.links.install(self.version);
         self.gossip(now, sim, |gossip, now, _| gossip.set_table(&table, now));
         if self.member.is_none() {
-            self.member = Some(SimMember::start(me, &table, sim, self.injected_bugs));
+            self.member = Some(SimClusterMember::start(me, &table, sim, self.injected_bugs));
             // There are no sessions here that would have to attach.
             for arbiter in 0..sim.plan.arbiters {
                 let report = ArbiterReport::HandedOver { arbiter, version: table.version() };
@@ -367,7 +374,7 @@ impl SimProcess {
     }
 
     /// Reroutes the messages that a lost member did not receive, with the current table.
-    fn reroute(&self, member: MemberId, items: Vec<ToMember>, sim: &mut SimContext) {
+    fn reroute(&self, member: ClusterMemberId, items: Vec<ToClusterMember>, sim: &mut SimContext) {
         let items = rerouted(self.version, items);
         sim.coverage.rerouted += items.len() as u64;
         self.dispatch_from_member(member, items, sim);
@@ -397,7 +404,13 @@ impl SimProcess {
         made_progress
     }
 
-    fn dispatch(&mut self, now: u64, from: MemberId, frame_payload: FramePayload, sim: &mut SimContext) {
+    fn dispatch(
+        &mut self,
+        now: u64,
+        from: ClusterMemberId,
+        frame_payload: FramePayload,
+        sim: &mut SimContext,
+    ) {
         match frame_payload {
             FramePayload::Peer(PeerMessage::Membership(bytes)) => {
                 self.gossip(now, sim, |gossip, now, out| gossip.handle_membership(now, from, &bytes, out));
@@ -416,11 +429,16 @@ impl SimProcess {
     }
 
     /// Distributes the messages of another member among the arbiters.
-    fn dispatch_from_member(&self, member: MemberId, items: Vec<ToMember>, sim: &mut SimContext) {
+    fn dispatch_from_member(
+        &self,
+        member: ClusterMemberId,
+        items: Vec<ToClusterMember>,
+        sim: &mut SimContext,
+    ) {
         let Some(serving) = &self.member else { return };
         let sorted = group_by_arbiter(sim.plan.arbiters, serving.requests(), items);
         for (arbiter, items) in (0..).zip(sorted).filter(|(_, items)| !items.is_empty()) {
-            let event = MemberEvent::Arbiter(arbiter, ToArbiter::FromMember(member, items));
+            let event = ClusterMemberEvent::Arbiter(arbiter, ToArbiter::FromMember(member, items));
             sim.send(SimEndpoint::Process, SimEndpoint::Arbiter(arbiter), event);
         }
     }

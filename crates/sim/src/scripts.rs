@@ -5,7 +5,7 @@
 mod workers;
 
 use crate::client::{LINE, account};
-use crate::context::{MemberEvent, SimContext, SimMessageId};
+use crate::context::{ClusterMemberEvent, SimContext, SimMessageId};
 use serde_json::Value;
 use std::sync::Arc;
 use stentor_engine::{EntityEvent, EntityKey, QueryResult, StoreQuery};
@@ -135,7 +135,7 @@ impl SimContext {
             Stanza::iq(IqType::Result, "script").with_to(owner.clone()).with(&response.to_element());
         let key = if owner.to_bare() == crate::client::room() { EntityKey::Room } else { EntityKey::User };
         let delay = self.random.between(1, 40);
-        self.after(delay, MemberEvent::Event(key(owner.to_bare()), EntityEvent::Relay(response)));
+        self.after(delay, ClusterMemberEvent::Event(key(owner.to_bare()), EntityEvent::Relay(response)));
     }
 
     /// Checks at the end of a run that no refused message was delivered, that each other one was counted once, and that

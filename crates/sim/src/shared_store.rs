@@ -2,7 +2,7 @@
 //! may be slow or unreachable.
 
 use crate::context::{ProcessId, SimContext, SimEvent, ToProcess};
-use crate::member_event::{MemberEvent, SimStoreQuery};
+use crate::member_event::{ClusterMemberEvent, SimStoreQuery};
 use crate::network::SimStoreState;
 use stentor_cluster::RegisterRequestKind;
 use stentor_engine::{RegistryRequest, RegistryResponse, WriteBatch};
@@ -67,7 +67,7 @@ impl SimContext {
                 if is_done {
                     let refused = self.commit_in(lane, &batch);
                     if !fails {
-                        self.reply(from, ToProcess::Member(MemberEvent::Rejected(refused)));
+                        self.reply(from, ToProcess::Member(ClusterMemberEvent::Rejected(refused)));
                         return;
                     }
                     self.coverage.unknown_batches += 1;
@@ -81,7 +81,7 @@ impl SimContext {
                 let state = if sees_all { self.disk.applied() } else { self.disk.durable() };
                 let rows: Vec<_> = queries.iter().map(|query| state.query(&key, query)).collect();
                 self.trace(|| format!("{} asks {token:?}: {queries:?} {rows:?}", key.jid()));
-                self.reply(from, ToProcess::Member(MemberEvent::Rows(key, epoch, token, rows)));
+                self.reply(from, ToProcess::Member(ClusterMemberEvent::Rows(key, epoch, token, rows)));
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A connection delivers stanzas in order, to one member. If it breaks, everything in flight is lost, including
 //! acknowledgements. Some connections have no acknowledgements, so that the cluster has to send pings.
 
-use crate::context::{MemberEvent, ProcessId, SimContext, SimEvent, SimMessageId, ToProcess};
+use crate::context::{ClusterMemberEvent, ProcessId, SimContext, SimEvent, SimMessageId, ToProcess};
 use crate::queue::SimEndpoint;
 use crate::random::SimRng;
 use crate::remote_cluster::{REMOTE_DOMAIN, RemoteDomainRef, translated};
@@ -140,7 +140,7 @@ impl FederationWire {
         );
         // The other cluster learns that this one can be reached.
         let domain = BareJid::parse(REMOTE_DOMAIN).expect("a domain");
-        let connected = MemberEvent::Event(
+        let connected = ClusterMemberEvent::Event(
             EntityKey::Domain(domain),
             EntityEvent::Command(RequestId(0), EntityCommand::PeerConnected),
         );
@@ -161,7 +161,7 @@ impl FederationWire {
         } else if let Some(id) = SimMessageId::find_bounced(&stanza.to_bytes()) {
             *self.bounces.entry((1 - side, id)).or_default() += 1;
         }
-        self.deliver(number, to, MemberEvent::RemoteStanza(number, translated(stanza)), ends.remote);
+        self.deliver(number, to, ClusterMemberEvent::RemoteStanza(number, translated(stanza)), ends.remote);
     }
 
     /// Checks that a message is sent again only if its last connection has ended, or if its client sent it again.
@@ -222,7 +222,8 @@ impl FederationWire {
         reason: PeerDisconnect,
         ends: &mut ClusterEnds<'_>,
     ) {
-        let event = MemberEvent::Peer(home.key.clone(), home.epoch, PeerEvent::Disconnected(link, reason));
+        let event =
+            ClusterMemberEvent::Peer(home.key.clone(), home.epoch, PeerEvent::Disconnected(link, reason));
         let delay = self.random.below(LOSS_DETECTION_DELAY_MAX);
         ends.home.queue.after(delay, SimEvent::Process(home.process_id, ToProcess::Member(event)));
     }
@@ -230,11 +231,11 @@ impl FederationWire {
     /// Sends an event to the entity that opened the connection.
     fn report(&mut self, number: u64, event: PeerEvent, ends: &mut ClusterEnds<'_>) {
         let Some(WireConnection { home, .. }) = self.connections.get(&number) else { return };
-        let event = MemberEvent::Peer(home.key.clone(), home.epoch, event);
+        let event = ClusterMemberEvent::Peer(home.key.clone(), home.epoch, event);
         self.deliver(number, home.process_id, event, ends.home);
     }
 
-    fn deliver(&mut self, number: u64, to: ProcessId, event: MemberEvent, sim: &mut SimContext) {
+    fn deliver(&mut self, number: u64, to: ProcessId, event: ClusterMemberEvent, sim: &mut SimContext) {
         let delay = self.random.below(self.delay_max + 1);
         let event = SimEvent::Process(to, ToProcess::Peer(number, event));
         sim.queue.send(to.index, SimEndpoint::Peer(number), SimEndpoint::Process, delay, event);

@@ -6,7 +6,7 @@ mod operator;
 mod operator_requests;
 
 use crate::client::{SimClient, account, check_room};
-use crate::context::{MemberEvent, ProcessId, SimContext, SimEvent, ToProcess};
+use crate::context::{ClusterMemberEvent, ProcessId, SimContext, SimEvent, ToProcess};
 use crate::coverage::Coverage;
 use crate::devices::DeviceChecker;
 use crate::faults::FaultEvent;
@@ -231,7 +231,7 @@ impl Simulation {
             self.sim.history.violate("not all processes serve after so long".to_owned());
         }
         let command = |key: &EntityKey, command| {
-            MemberEvent::Event(key.clone(), EntityEvent::Command(RequestId(0), command))
+            ClusterMemberEvent::Event(key.clone(), EntityEvent::Command(RequestId(0), command))
         };
         let accounts = self.sim.plan.accounts;
         for number in 0..accounts {

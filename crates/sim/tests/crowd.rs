@@ -7,7 +7,7 @@
 mod counting;
 
 use counting::freed;
-use stentor_sim::{MemberMemory, run_load};
+use stentor_sim::{ClusterMemberMemory, run_load};
 
 const FEW: usize = 1_000;
 /// Limit on the memory that a member holds apart from its users and sessions. The first member of a cluster once had
@@ -28,8 +28,8 @@ struct MemoryUsage {
 }
 
 impl MemoryUsage {
-    fn measure(memory: MemberMemory) -> Self {
-        let MemberMemory { users, sessions, remote_sessions, for_users, for_sessions, other } = memory;
+    fn measure(memory: ClusterMemberMemory) -> Self {
+        let ClusterMemberMemory { users, sessions, remote_sessions, for_users, for_sessions, other } = memory;
         let user_bytes = freed(|| drop(for_users));
         let session_bytes = freed(|| drop(for_sessions));
         let routing_bytes = freed(|| drop(other));

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use stentor_engine::{
-    Collection, EntityKey, Epoch, LogAppend, LogId, MemberId, MemberInfo, Precondition, RegistryRequest,
-    RegistryResponse, RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
+    ClusterMemberId, ClusterMemberInfo, Collection, EntityKey, Epoch, LogAppend, LogId, Precondition,
+    RegistryRequest, RegistryResponse, RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
 };
 use stentor_mongodb::{MongoConfig, MongoStore};
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
@@ -44,7 +44,7 @@ struct DatabaseNodes {
 /// A member that writes to one database.
 struct BenchWriter {
     register: Box<dyn SharedStore>,
-    member: MemberId,
+    member: ClusterMemberId,
     backend: Box<dyn StoreBackend>,
     /// All processes of the database have their working directory or their files in it.
     folder: PathBuf,
@@ -179,7 +179,7 @@ impl BenchWriter {
     #[expect(clippy::disallowed_methods, reason = "it measures an idle time")]
     fn new(mut register: Box<dyn SharedStore>, folder: PathBuf) -> BenchResult<Self> {
         let address = "127.0.0.1:1".parse()?;
-        let info = MemberInfo {
+        let info = ClusterMemberInfo {
             name: "a".into(),
             link: address,
             gossip: address,

@@ -12,8 +12,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use stentor_engine::{
-    EntityKey, Epoch, LogAppend, LogId, MemberId, MemberInfo, RegistryRequest, RegistryResponse,
-    RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
+    ClusterMemberId, ClusterMemberInfo, EntityKey, Epoch, LogAppend, LogId, RegistryRequest,
+    RegistryResponse, RoutingTableChange, Slot, StoreWrite, WriteBatch, WriteSet,
 };
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreBackend};
@@ -173,7 +173,7 @@ struct PostgresWorkload {
 impl PostgresWorkload {
     fn open(url: &str) -> BenchResult<Self> {
         let mut postgres = PostgresStore::open(&PostgresConfig::new(url))?;
-        let info = MemberInfo {
+        let info = ClusterMemberInfo {
             name: "one".into(),
             link: "127.0.0.1:1".parse()?,
             gossip: "127.0.0.1:1".parse()?,
@@ -189,7 +189,7 @@ impl PostgresWorkload {
         let moves = Slot::all().map(|slot| (slot, member)).collect();
         let change = RoutingTableChange { base_version: 1, moves, ..RoutingTableChange::default() };
         postgres.request(&RegistryRequest::Change(change));
-        let lane = postgres.backend(LaneId { member: MemberId(member.0), lane: 0 })?;
+        let lane = postgres.backend(LaneId { member: ClusterMemberId(member.0), lane: 0 })?;
         let owners = (0..USERS)
             .map(|n| BareJid::parse(&format!("user{n}@example.org")).map(EntityKey::User))
             .collect::<Result<_, _>>()?;

@@ -3,7 +3,7 @@
 
 use crate::backend::StoreError;
 use parking_lot::Mutex;
-use stentor_engine::{FormatLevel, MemberInfo};
+use stentor_engine::{ClusterMemberInfo, FormatLevel};
 
 /// Reads and changes the level of a store. All calls block.
 pub trait StoreFormat: Send + Sync {
@@ -58,7 +58,7 @@ pub enum FormatLevelError {
 /// # Errors
 /// [`FormatLevelError::Unsupported`].
 pub fn check_members<'a>(
-    members: impl IntoIterator<Item = &'a MemberInfo>,
+    members: impl IntoIterator<Item = &'a ClusterMemberInfo>,
     level: FormatLevel,
 ) -> Result<(), FormatLevelError> {
     let unable = members.into_iter().filter(|member| !member.levels.contains(level));

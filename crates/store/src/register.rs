@@ -2,14 +2,14 @@
 //! owners of slots.
 
 use crate::backend::{StoreBackend, StoreError};
-use stentor_engine::{MemberId, RegistryRequest, RegistryResponse, RoutingTableChange};
+use stentor_engine::{ClusterMemberId, RegistryRequest, RegistryResponse, RoutingTableChange};
 
 /// A writing connection of a member. A member has [`LANES_MAX`](crate::limits::LANES_MAX) lanes since it joined,
 /// numbered from zero. Each counts its own batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId {
     /// The member.
-    pub member: MemberId,
+    pub member: ClusterMemberId,
     /// The number of the lane.
     pub lane: u16,
 }

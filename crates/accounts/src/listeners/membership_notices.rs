@@ -10,19 +10,19 @@ use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{Jid, Stanza, ns};
 
-/// The record of [`MembershipNotices`] in the collection `state`.
+/// The record of [`RoomMembershipNotices`] in the collection `state`.
 const RECORD: &str = "notices";
 /// Notices that are remembered. An older one is delivered in any case.
 const NOTICES_MAX: usize = 200;
 
 /// The notices that may still wait for a client, the oldest first.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct MembershipNotices {
-    notices: Vec<MembershipNotice>,
+pub(crate) struct RoomMembershipNotices {
+    notices: Vec<RoomMembershipNotice>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct MembershipNotice {
+struct RoomMembershipNotice {
     room: Box<str>,
     kind: NoticeKind,
     /// Its entry in the account's log.
@@ -55,14 +55,14 @@ impl NoticeKind {
     }
 }
 
-type MembershipNoticesView<'a> = AccountView<'a, MembershipNotices>;
+type RoomMembershipNoticesView<'a> = AccountView<'a, RoomMembershipNotices>;
 
-impl AccountListener for MembershipNotices {
+impl AccountListener for RoomMembershipNotices {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
         &[(RECORD, |state, record| *state = stored::decode(record).unwrap_or_default())];
 
     #[inline]
-    fn on_fact(account: &mut MembershipNoticesView<'_>, fact: AccountFact<'_>) {
+    fn on_fact(account: &mut RoomMembershipNoticesView<'_>, fact: AccountFact<'_>) {
         match fact {
             AccountFact::Stored(id, entry) if !entry.is_archived => account.remember(id, &entry.stanza),
             AccountFact::SilentMembershipChange { room, is_member } => {
@@ -77,7 +77,7 @@ impl AccountListener for MembershipNotices {
     }
 }
 
-impl MembershipNoticesView<'_> {
+impl RoomMembershipNoticesView<'_> {
     /// Remembers a stored message, if it is such a notice.
     fn remember(&mut self, id: LogId, message: &Stanza) {
         let is_room = |from: &&Jid| from.is_bare() && self.hosts().is_room_service(from.domain());
@@ -86,13 +86,13 @@ impl MembershipNoticesView<'_> {
         let mut notices = std::mem::take(&mut self.notices);
         notices.retain(|notice| self.is_waiting(LogId(notice.id)));
         notices.drain(..(notices.len() + 1).saturating_sub(NOTICES_MAX));
-        notices.push(MembershipNotice { room: room.as_str().into(), kind, id: id.0 });
+        notices.push(RoomMembershipNotice { room: room.as_str().into(), kind, id: id.0 });
         self.notices = notices;
         self.store();
     }
 
     fn withdraw(&mut self, room: &str, kind: NoticeKind) {
-        let is_outdated = |notice: &MembershipNotice| *notice.room == *room && notice.kind == kind;
+        let is_outdated = |notice: &RoomMembershipNotice| *notice.room == *room && notice.kind == kind;
         if !self.existing_state().is_some_and(|state| state.notices.iter().any(is_outdated)) {
             return;
         }

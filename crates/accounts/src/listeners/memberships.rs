@@ -46,14 +46,14 @@ pub(crate) struct RoomMemberships {
     is_reading: bool,
 }
 
-type MembershipsView<'a> = AccountView<'a, RoomMemberships>;
+type RoomMembershipsView<'a> = AccountView<'a, RoomMemberships>;
 
 impl AccountListener for RoomMemberships {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] =
         &[(ROOMS_RECORD, |all, record| *all = stored::decode(record).unwrap_or_default())];
 
     #[inline]
-    fn on_fact(account: &mut MembershipsView<'_>, fact: AccountFact<'_>) {
+    fn on_fact(account: &mut RoomMembershipsView<'_>, fact: AccountFact<'_>) {
         match fact {
             AccountFact::StatusChanged { is_disabled: false } | AccountFact::ClaimsChanged => {
                 account.begin_recheck()
@@ -74,7 +74,7 @@ impl AccountListener for RoomMemberships {
     }
 
     fn handle_iq(
-        account: &mut MembershipsView<'_>,
+        account: &mut RoomMembershipsView<'_>,
         iq_target: IqTarget,
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
@@ -93,7 +93,7 @@ impl AccountListener for RoomMemberships {
         if !account.has_pages() {
             return Some(account.respond_with_page(&after, [&[], &[]]));
         }
-        Some(query_then(page_queries(&after), move |account: &mut MembershipsView<'_>, _, results| {
+        Some(query_then(page_queries(&after), move |account: &mut RoomMembershipsView<'_>, _, results| {
             account.respond_with_page(&after, page_records(&results).unwrap_or_default())
         }))
     }
@@ -102,7 +102,7 @@ impl AccountListener for RoomMemberships {
     /// rules about senders, since a room that the account refuses has to learn of its removal too.
     #[inline]
     fn filter_incoming(
-        account: &mut MembershipsView<'_>,
+        account: &mut RoomMembershipsView<'_>,
         filter_stage: FilterStage,
         stanza: &Stanza,
     ) -> FilterStep {
@@ -124,7 +124,7 @@ impl AccountListener for RoomMemberships {
         FilterStep::CONSUMED
     }
 
-    fn on_timer(account: &mut MembershipsView<'_>, _: u64) {
+    fn on_timer(account: &mut RoomMembershipsView<'_>, _: u64) {
         account.is_reading = false;
     }
 
@@ -147,7 +147,7 @@ fn page_records(results: &[QueryResult]) -> Option<[&[StoredRecord]; 2]> {
     Some([memberships, subscriptions])
 }
 
-impl MembershipsView<'_> {
+impl RoomMembershipsView<'_> {
     /// True if a name without an account may get one, which then has to know its rooms.
     fn may_be_created(&self) -> bool {
         !is_guest(self.jid()) && !self.status().is_closed

@@ -40,7 +40,7 @@ macro_rules! each_of_account {
             pep::PepListener,
             // Before the trace, which shows whether a message has woken a phone.
             push::PushListener,
-            membership_notices::MembershipNotices,
+            membership_notices::RoomMembershipNotices,
             repeated_invitations::LastInvitation,
             reports::AbuseReportListener,
             // After all listeners that handle requests, so that a script cannot take one of theirs.

@@ -22,7 +22,7 @@ use stentor_entity_core::account_model::status::AccountStatus;
 use stentor_entity_core::archive::ArchiveIdCipher;
 use stentor_entity_core::delivery::ReliableDelivery;
 use stentor_entity_core::delivery::entry::contact;
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_entity_core::protocol::groups::GroupUpdate;
 use stentor_entity_core::stanza::notification_filter::NotificationKind;
 use stentor_entity_core::state::{ListenerEffects, READS_MAX};
@@ -85,7 +85,7 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         self.user.status()
     }
 
-    pub(crate) fn member_state(&self) -> MemberState {
+    pub(crate) fn member_state(&self) -> GroupMemberState {
         self.user.member_state()
     }
 

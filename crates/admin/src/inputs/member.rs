@@ -7,14 +7,14 @@ use super::{AccountJid, text_input};
 
 /// An address with an optional nickname: `ADDRESS` or `ADDRESS=NICKNAME`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberInput {
+pub struct RoomMemberInput {
     /// The person's address.
     pub jid: AccountJid,
     /// The person's nickname in the room.
     pub nickname: Option<String>,
 }
 
-impl FromStr for MemberInput {
+impl FromStr for RoomMemberInput {
     type Err = String;
 
     /// The name of an account can have `=`, but a domain cannot.
@@ -29,7 +29,7 @@ impl FromStr for MemberInput {
     }
 }
 
-impl fmt::Display for MemberInput {
+impl fmt::Display for RoomMemberInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.nickname {
             Some(nickname) => write!(f, "{}={nickname}", self.jid),
@@ -38,7 +38,7 @@ impl fmt::Display for MemberInput {
     }
 }
 
-text_input!(MemberInput, "Member", "member", "juliet@example.org=Juliet");
+text_input!(RoomMemberInput, "Member", "member", "juliet@example.org=Juliet");
 
 #[cfg(test)]
 mod tests {
@@ -51,10 +51,10 @@ mod tests {
             ("juliet@example.org=Juliet C.", "juliet@example.org", Some("Juliet C.")),
             ("a=b@example.org=x=y@z", "a=b@example.org", Some("x=y@z")),
         ] {
-            let member: MemberInput = text.parse().unwrap();
+            let member: RoomMemberInput = text.parse().unwrap();
             assert_eq!((member.jid.as_str(), member.nickname.as_deref()), (jid, nickname));
             assert_eq!(member.to_string(), text);
         }
-        assert!("Juliet=x".parse::<MemberInput>().is_err());
+        assert!("Juliet=x".parse::<RoomMemberInput>().is_err());
     }
 }

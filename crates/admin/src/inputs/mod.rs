@@ -13,7 +13,7 @@ mod username;
 pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
 pub use disable_cause::DisableCause;
 pub use file::TextFile;
-pub use member::MemberInput;
+pub use member::RoomMemberInput;
 pub use password::PasswordInput;
 pub use room_values::RoomValues;
 pub use time::TimeInput;

@@ -27,7 +27,7 @@ pub(super) const HEALTH: HealthCheck<AdminContext> =
 
 /// One start of a cluster member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct MemberRecord {
+pub(crate) struct ClusterMemberRecord {
     v: u8,
     pub name: String,
     /// The member's id, which changes at each start.
@@ -49,7 +49,7 @@ pub(crate) enum RecordedState {
 /// The name of a record, and its new value. `None` deletes it.
 type RecordChange = (String, Option<String>);
 
-impl MemberRecord {
+impl ClusterMemberRecord {
     /// The record of the member with this name in the table.
     fn running(table: &RoutingTable, name: &str) -> Option<Self> {
         let (id, _) = table.members().iter().find(|(_, member)| *member.info.name == *name)?;
@@ -108,7 +108,7 @@ impl AdminContext {
     /// Records that this member stops on purpose. Retries until that is stored, so the caller must limit the time.
     pub async fn record_orderly_stop(&self) {
         let Some(cluster) = &self.cluster else { return };
-        let Some(own) = MemberRecord::running(&cluster.table(), cluster.name()) else { return };
+        let Some(own) = ClusterMemberRecord::running(&cluster.table(), cluster.name()) else { return };
         while self.update_registry(RegistryRequest::Write(vec![own.delete()])).await.is_err() {
             sleep(MEMBER_RECORDS_POLL_INTERVAL).await;
         }
@@ -133,7 +133,7 @@ impl AdminContext {
 
     /// The records whose name no member of the cluster has. While the store does not respond, those of the last
     /// reading apply.
-    pub(crate) async fn absent_members(&self) -> Vec<MemberRecord> {
+    pub(crate) async fn absent_members(&self) -> Vec<ClusterMemberRecord> {
         let Some(cluster) = &self.cluster else { return Vec::new() };
         let table = cluster.table();
         if let Ok(Ok(records)) = timeout(MEMBER_RECORDS_TIMEOUT, self.read_member_records()).await {
@@ -150,7 +150,7 @@ impl AdminContext {
         let before = cluster.table();
         let records = self.read_member_records().await?;
         let mut changes = Vec::new();
-        if let Some(own) = MemberRecord::running(&before, cluster.name())
+        if let Some(own) = ClusterMemberRecord::running(&before, cluster.name())
             && !records.iter().any(|record| record.key() == own.key() && record.state == own.state)
         {
             changes.push(own.write(RecordedState::Running));
@@ -166,7 +166,7 @@ impl AdminContext {
         Ok(())
     }
 
-    async fn read_member_records(&self) -> OperationResult<Vec<MemberRecord>> {
+    async fn read_member_records(&self) -> OperationResult<Vec<ClusterMemberRecord>> {
         let mut records = Vec::new();
         let mut after = String::new();
         loop {
@@ -197,7 +197,7 @@ impl AdminContext {
 }
 
 /// The change for the record of a member that was missing from the table. `table` is newer than the record.
-fn change_of_missing(record: &MemberRecord, table: &RoutingTable) -> Option<RecordChange> {
+fn change_of_missing(record: &ClusterMemberRecord, table: &RoutingTable) -> Option<RecordChange> {
     if record.is_in(table) {
         return None;
     }
@@ -221,7 +221,7 @@ pub fn is_crash_alert(alert: &HealthAlert) -> bool {
 
 async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
     let mut alerts = Vec::new();
-    for MemberRecord { name, state, .. } in context.absent_members().await {
+    for ClusterMemberRecord { name, state, .. } in context.absent_members().await {
         if let RecordedState::Crashed(at) = state {
             alerts.push(AlertSubject::Member.warning(format!(
                 "The cluster member {name} has crashed, or was cut off from the database, and is missing since {}. \

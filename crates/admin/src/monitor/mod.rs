@@ -26,7 +26,7 @@ pub use alerts::UnreachableServer;
 pub(crate) use alerts::is_restart_alert;
 pub use certificate_files::CertificateFile;
 pub use crashes::is_crash_alert;
-pub(crate) use crashes::{MemberRecord, RecordedState};
+pub(crate) use crashes::{ClusterMemberRecord, RecordedState};
 pub(crate) use sampler::{MetricsSample, percentile, slots_by_name};
 pub use stentor_jobs::health::{AlertSubject, HealthAlert};
 
@@ -57,14 +57,14 @@ struct MonitorState {
     store_alerts: Option<(Instant, Vec<HealthAlert>)>,
     unreachable: Vec<UnreachableServer>,
     /// The records of the cluster's members, as they were last read.
-    member_records: Vec<MemberRecord>,
+    member_records: Vec<ClusterMemberRecord>,
     /// The samples that each other member has reported last. So the charts keep their history when a member dies.
     remote_samples: BTreeMap<u64, (Instant, Vec<MetricsSample>)>,
 }
 
 /// A member's report about itself. Members of different versions exchange it, so new fields need a default.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct MemberReport {
+pub(crate) struct ClusterMemberReport {
     pub version: String,
     pub uptime_seconds: u64,
     pub sessions: u64,
@@ -96,11 +96,11 @@ impl HealthMonitor {
         self.jobs.handle_member_request(request, self.report(&self.jobs.administration)).await
     }
 
-    pub(crate) async fn report(&self, runtime_handle: &RuntimeHandle) -> MemberReport {
+    pub(crate) async fn report(&self, runtime_handle: &RuntimeHandle) -> ClusterMemberReport {
         self.start();
         let (_, _, sessions) = runtime_handle.count().await;
         let state = self.state.lock();
-        MemberReport {
+        ClusterMemberReport {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_seconds: self.started.elapsed().as_secs(),
             sessions: sessions as u64,

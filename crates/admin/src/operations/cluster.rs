@@ -38,14 +38,15 @@ pub struct ClusterReport {
     /// The number of its slots that are about to move.
     pub quiescing: u64,
     /// All cluster members, including this one.
-    pub members: Vec<MemberEntry>,
+    pub members: Vec<ClusterMemberEntry>,
     /// Refused connections and gossip messages, counted by reason.
     pub refused: BTreeMap<String, u64>,
 }
 
 /// A cluster member, as seen by another cluster member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct MemberEntry {
+#[schemars(rename = "MemberEntry")]
+pub struct ClusterMemberEntry {
     /// The cluster member's id.
     pub member: u64,
     /// The cluster member's name.
@@ -63,7 +64,7 @@ pub struct MemberEntry {
     /// True if there is a link to this cluster member.
     pub is_linked: bool,
     /// The cluster member's state according to gossip.
-    pub liveness: MemberLiveness,
+    pub liveness: ClusterMemberLiveness,
     /// The number of frames that the cluster member has not acknowledged.
     pub waiting_frames: u64,
     /// The size of those frames in bytes.
@@ -74,7 +75,7 @@ pub struct MemberEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Liveness")]
-pub enum MemberLiveness {
+pub enum ClusterMemberLiveness {
     /// The cluster member is responding.
     Alive,
     /// The cluster member has not responded recently.
@@ -99,7 +100,7 @@ impl Operation for Status {
                      rejoin",
             )
         })?;
-        let members = status.members.into_iter().map(|member| MemberEntry {
+        let members = status.members.into_iter().map(|member| ClusterMemberEntry {
             member: member.member,
             name: member.name.into(),
             link: member.link,
@@ -109,9 +110,11 @@ impl Operation for Status {
             slots: member.slots as u64,
             is_linked: member.is_linked,
             liveness: match member.liveness {
-                stentor_runtime::cluster::MemberLiveness::Alive => MemberLiveness::Alive,
-                stentor_runtime::cluster::MemberLiveness::Suspected => MemberLiveness::Suspected,
-                stentor_runtime::cluster::MemberLiveness::Unknown => MemberLiveness::Unknown,
+                stentor_runtime::cluster::ClusterMemberLiveness::Alive => ClusterMemberLiveness::Alive,
+                stentor_runtime::cluster::ClusterMemberLiveness::Suspected => {
+                    ClusterMemberLiveness::Suspected
+                }
+                stentor_runtime::cluster::ClusterMemberLiveness::Unknown => ClusterMemberLiveness::Unknown,
             },
             waiting_frames: member.waiting_frames as u64,
             waiting_bytes: member.waiting_bytes as u64,
@@ -158,7 +161,7 @@ pub struct Members {}
 impl Operation for Members {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.members", AdminRole::Read, OperationEffect::Reads).global();
-    type Output = Vec<MemberEntry>;
+    type Output = Vec<ClusterMemberEntry>;
 
     fn target(&self) -> OperationTarget {
         OperationTarget::server()
@@ -179,21 +182,21 @@ impl Operation for Members {
     }
 }
 
-fn members_table(members: &[MemberEntry], own: Option<u64>) -> Vec<String> {
+fn members_table(members: &[ClusterMemberEntry], own: Option<u64>) -> Vec<String> {
     let mut members: Vec<_> = members.iter().collect();
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let rows: Vec<_> = members.into_iter().map(|member| row(own, member)).collect();
     table(&["MEMBER", "STATE", "SLOTS", "WEIGHT", "LINK", "WAITING"], &rows)
 }
 
-fn row(own: Option<u64>, member: &MemberEntry) -> Vec<String> {
+fn row(own: Option<u64>, member: &ClusterMemberEntry) -> Vec<String> {
     let state = match (member.liveness, member.is_linked) {
         _ if Some(member.member) == own => "this one",
-        (MemberLiveness::Alive, true) => "linked",
-        (MemberLiveness::Alive, false) => "not linked",
-        (MemberLiveness::Suspected, _) => "suspected",
-        (MemberLiveness::Unknown, true) => "linked, not heard of",
-        (MemberLiveness::Unknown, false) => "not heard of",
+        (ClusterMemberLiveness::Alive, true) => "linked",
+        (ClusterMemberLiveness::Alive, false) => "not linked",
+        (ClusterMemberLiveness::Suspected, _) => "suspected",
+        (ClusterMemberLiveness::Unknown, true) => "linked, not heard of",
+        (ClusterMemberLiveness::Unknown, false) => "not heard of",
     };
     let leaving = if member.is_draining { ", leaving" } else { "" };
     vec![

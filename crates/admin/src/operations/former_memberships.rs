@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use stentor_entity_core::groups::{GroupEdit, NewGroupMember};
-use stentor_jobs::trash::{FormerMembership, TrashEntry};
+use stentor_jobs::trash::{FormerGroupMembership, TrashEntry};
 use stentor_xmpp::BareJid;
 
 use super::group_names::group_address;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};
+use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use super::user_groups::existing_group;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::walk::{EntityWalk, WalkTarget};
@@ -21,7 +21,7 @@ pub(super) async fn rejoin_groups(
     context: &AdminContext,
     entries: &BTreeMap<BareJid, TrashEntry>,
 ) -> OperationResult<Vec<String>> {
-    let mut by_group: BTreeMap<_, Vec<(&BareJid, &FormerMembership)>> = BTreeMap::new();
+    let mut by_group: BTreeMap<_, Vec<(&BareJid, &FormerGroupMembership)>> = BTreeMap::new();
     for (account, entry) in entries {
         for membership in &entry.groups {
             let group = (group_address(&membership.id, account.domain())?, membership.created);
@@ -41,9 +41,9 @@ pub(super) async fn rejoin_groups(
         {
             let Some(member) = member else { continue };
             let member = NewGroupMember { name: membership.name.clone(), ..member };
-            joining.push(MemberChange::joining(PlannedPerson::Known(member), &group));
+            joining.push(PlannedGroupChange::joining(PlannedPerson::Known(member), &group));
         }
-        let plan = MemberPlan::new(context, group.domain(), joining).await?;
+        let plan = GroupMemberPlan::new(context, group.domain(), joining).await?;
         warnings.extend(plan.size_warnings());
         plan.apply(context).await?;
     }

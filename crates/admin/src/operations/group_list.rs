@@ -4,7 +4,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::groups::{CONTACTS_MAX, GroupRecord, MemberRecord};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupMemberRecord, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use super::invited_people::{self, InvitedPerson};
@@ -263,7 +263,7 @@ impl GroupMember {
         context: &AdminContext,
         domain: &str,
         local: &str,
-        record: &MemberRecord,
+        record: &GroupMemberRecord,
     ) -> OperationResult<Self> {
         let jid = BareJid::new(Some(local), domain).map_err(ControlError::unexpected)?;
         let disabled = context.disabled_record(&jid).await?.map(DisabledEntry::from);

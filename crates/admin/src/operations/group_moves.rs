@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use super::consequences::check_warnings;
 use super::invited_groups::GroupInvitations;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, ids};
+use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson, ids};
 use super::user_batches::{AccountBatchReport, SkippedAccount, accounts_target};
 use super::user_groups::editable_group;
 use crate::audit::list_addresses;
@@ -79,7 +79,11 @@ impl Operation for Move {
             let local = if account.domain() == domain { account.local().unwrap_or_default() } else { "" };
             if let Some(member) = source.member(local) {
                 let person = PlannedPerson::Known(member.to_new_member(local));
-                changes.push(MemberChange { person, before: ids([&self.from.0]), after: ids([&self.to.0]) });
+                changes.push(PlannedGroupChange {
+                    person,
+                    before: ids([&self.from.0]),
+                    after: ids([&self.to.0]),
+                });
             } else if target.member(local).is_none() {
                 let reason = format!("it is not in the group {}", source.head.name);
                 report.skipped.push(SkippedAccount { jid: account.to_string(), reason });
@@ -87,7 +91,7 @@ impl Operation for Move {
             }
             report.changed += 1;
         }
-        let plan = MemberPlan::new(context, domain, changes).await?;
+        let plan = GroupMemberPlan::new(context, domain, changes).await?;
         report.warnings = plan.warnings(context).await?;
         check_warnings(self.stop_on_warning, &report.warnings)?;
         plan.apply(context).await?;
@@ -277,14 +281,14 @@ async fn plan_moves(
     domain: &str,
     moves: &[(&BareJid, &BareJid)],
     invitations: &GroupInvitations,
-) -> OperationResult<MemberPlan> {
-    let mut changes: BTreeMap<String, MemberChange> = BTreeMap::new();
+) -> OperationResult<GroupMemberPlan> {
+    let mut changes: BTreeMap<String, PlannedGroupChange> = BTreeMap::new();
     for (from, to) in moves {
         let source = context.group(from).await?;
         let members =
             source.members().map(|(local, member)| PlannedPerson::Known(member.to_new_member(local)));
         for person in members {
-            let change = changes.entry(person.username().to_owned()).or_insert(MemberChange {
+            let change = changes.entry(person.username().to_owned()).or_insert(PlannedGroupChange {
                 person,
                 before: BTreeSet::new(),
                 after: BTreeSet::new(),
@@ -295,7 +299,7 @@ async fn plan_moves(
     }
     let replacements: Vec<_> = moves.iter().map(|(from, to)| (*from, Some(*to))).collect();
     let invited = invitations.planned_changes(context, &replacements).await?;
-    MemberPlan::new(context, domain, changes.into_values().chain(invited).collect()).await
+    GroupMemberPlan::new(context, domain, changes.into_values().chain(invited).collect()).await
 }
 
 /// Refuses a group whose members the caller cannot move. The input does not name them, so dispatch has not checked them.

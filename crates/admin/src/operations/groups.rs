@@ -10,7 +10,7 @@ use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupM
 
 use super::consequences::{check_warnings, warnings_of};
 use super::invited_groups::GroupInvitations;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};
+use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use super::restrictions::{everybody_warning, restricted_groups, wait_for_restriction_of_all};
 use crate::audit::list_addresses;
 use crate::cli::plural;
@@ -221,9 +221,9 @@ impl Operation for Add {
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<GroupSize> {
         let joining = people(context, &self.group, &self.members).await?.into_iter().map(|member| {
             let member = NewGroupMember { name: self.name.clone(), ..member };
-            MemberChange::joining(PlannedPerson::Known(member), &self.group)
+            PlannedGroupChange::joining(PlannedPerson::Known(member), &self.group)
         });
-        let plan = MemberPlan::new(context, self.group.domain(), joining.collect()).await?;
+        let plan = GroupMemberPlan::new(context, self.group.domain(), joining.collect()).await?;
         // The result says by itself that a group is too large for shared contacts.
         let warnings = warnings_of(&plan.restriction_changes(context).await?);
         check_warnings(self.stop_on_warning, &[warnings.clone(), plan.size_warnings()].concat())?;
@@ -273,9 +273,9 @@ impl Operation for Remove {
                     "{account} is not in {group}; nothing was changed; `stentor group show` lists the members"
                 ))
             })?;
-            leaving.push(MemberChange::leaving(member.to_new_member(local), group));
+            leaving.push(PlannedGroupChange::leaving(member.to_new_member(local), group));
         }
-        let plan = MemberPlan::new(context, group.domain(), leaving).await?;
+        let plan = GroupMemberPlan::new(context, group.domain(), leaving).await?;
         let warnings = plan.warnings(context).await?;
         check_warnings(self.stop_on_warning, &warnings)?;
         plan.apply(context).await?;
@@ -459,15 +459,15 @@ impl Operation for Delete {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let stored = context.group(&self.group).await?;
-        let mut leaving: Vec<MemberChange> = stored
+        let mut leaving: Vec<PlannedGroupChange> = stored
             .members()
-            .map(|(local, member)| MemberChange::leaving(member.to_new_member(local), &self.group))
+            .map(|(local, member)| PlannedGroupChange::leaving(member.to_new_member(local), &self.group))
             .collect();
         if stored.head.is_restricted {
             let invitations = GroupInvitations::read(context, self.group.domain()).await?;
             leaving.extend(invitations.planned_changes(context, &[(&self.group, None)]).await?);
         }
-        let plan = MemberPlan::new(context, self.group.domain(), leaving).await?;
+        let plan = GroupMemberPlan::new(context, self.group.domain(), leaving).await?;
         let warnings = warnings_of(&plan.restriction_changes(context).await?);
         check_warnings(self.stop_on_warning, &warnings)?;
         context.change_group(&self.group, self.force && stored.head.is_directory, GroupEdit::Delete).await?;

@@ -11,7 +11,7 @@ use stentor_xmpp::BareJid;
 
 use super::invitation_list::query_invitations;
 use super::invited_people::{open_invitations, usable};
-use super::member_plan::{MemberChange, PlannedPerson};
+use super::member_plan::{PlannedGroupChange, PlannedPerson};
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};
 
@@ -119,7 +119,7 @@ impl GroupInvitations {
         &self,
         context: &AdminContext,
         replacements: &[(&BareJid, Option<&BareJid>)],
-    ) -> OperationResult<Vec<MemberChange>> {
+    ) -> OperationResult<Vec<PlannedGroupChange>> {
         let records = InvitedGroupRecords::read(context, &self.host, &self.all).await?;
         let new_ids: HashMap<&str, Option<&str>> = replacements
             .iter()
@@ -133,7 +133,7 @@ impl GroupInvitations {
                 let after =
                     before.iter().filter_map(|id| new_ids.get(id.as_str()).copied().unwrap_or(Some(id)));
                 let after = after.map(str::to_owned).collect();
-                changes.push(MemberChange {
+                changes.push(PlannedGroupChange {
                     person: PlannedPerson::Invited(invited_name(invitation)),
                     before,
                     after,

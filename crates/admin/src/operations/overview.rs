@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{MemberId, Slot};
+use stentor_engine::{ClusterMemberId, Slot};
 use stentor_jobs::JobStatus;
-use stentor_runtime::cluster::{MemberLiveness, MemberStatus};
+use stentor_runtime::cluster::{ClusterMemberLiveness, ClusterMemberStatus};
 use tokio::time::timeout;
 
 use crate::backups::BackupStatus;
 use crate::cli::table;
 use crate::limits::{MEMBER_REPORT_TIMEOUT, SAMPLE_INTERVAL};
 use crate::monitor::{
-    HealthAlert, MemberRecord, MemberReport, MetricsSample, RecordedState, UnreachableServer, percentile,
-    slots_by_name,
+    ClusterMemberRecord, ClusterMemberReport, HealthAlert, MetricsSample, RecordedState, UnreachableServer,
+    percentile, slots_by_name,
 };
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -37,7 +37,7 @@ pub struct ServerOverview {
     pub answered_by: Option<String>,
     /// The cluster members, sorted by name, including those that have crashed, and those that left in the
     /// last few minutes. A single server lists only itself.
-    pub members: Vec<MemberOverview>,
+    pub members: Vec<ClusterMemberOverview>,
     /// The scheduled backups. `null` if the server makes none.
     #[serde(default)]
     pub backups: Option<BackupStatus>,
@@ -52,11 +52,12 @@ pub struct ServerOverview {
 
 /// A cluster member.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct MemberOverview {
+#[schemars(rename = "MemberOverview")]
+pub struct ClusterMemberOverview {
     /// The cluster member's name.
     pub name: String,
     /// The cluster member's state.
-    pub state: MemberState,
+    pub state: ClusterMemberState,
     /// The number of slots that the cluster member owns, out of 4,096.
     pub slots: u64,
     /// The number of connected clients. `null` if the cluster member did not respond.
@@ -87,7 +88,8 @@ pub struct MemberOverview {
 /// The state of a cluster member, as the responding server sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberState {
+#[schemars(rename = "MemberState")]
+pub enum ClusterMemberState {
     /// It has no slots yet.
     Joining,
     /// It serves its slots.
@@ -100,7 +102,7 @@ pub enum MemberState {
     Gone,
 }
 
-impl MemberState {
+impl ClusterMemberState {
     /// The name of the state, as it is displayed.
     fn name(self) -> &'static str {
         match self {
@@ -112,12 +114,12 @@ impl MemberState {
         }
     }
 
-    fn from_status(member: &MemberStatus) -> Self {
+    fn from_status(member: &ClusterMemberStatus) -> Self {
         match member {
-            MemberStatus { slots: 0, is_draining: false, .. } => Self::Joining,
-            MemberStatus { is_linked: false, .. }
-            | MemberStatus { liveness: MemberLiveness::Suspected, .. } => Self::Unreachable,
-            MemberStatus { is_draining: true, .. } => Self::Draining,
+            ClusterMemberStatus { slots: 0, is_draining: false, .. } => Self::Joining,
+            ClusterMemberStatus { is_linked: false, .. }
+            | ClusterMemberStatus { liveness: ClusterMemberLiveness::Suspected, .. } => Self::Unreachable,
+            ClusterMemberStatus { is_draining: true, .. } => Self::Draining,
             _ => Self::Serving,
         }
     }
@@ -150,7 +152,7 @@ impl Operation for Show {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ServerOverview> {
         let own = context.monitor.report(&context.administration).await;
-        let own = MemberReport { concerns: context.cached_alerts().await, ..own };
+        let own = ClusterMemberReport { concerns: context.cached_alerts().await, ..own };
         let mut slots = context.monitor.slot_history();
         let mut series = vec![(0, own.samples.clone())];
         let (answered_by, reports) = match &context.cluster {
@@ -158,7 +160,10 @@ impl Operation for Show {
                 let all = Slot::all().count() as u64;
                 (
                     None,
-                    vec![(MemberOverview::new(context.first_host(), MemberState::Serving, all), Some(own))],
+                    vec![(
+                        ClusterMemberOverview::new(context.first_host(), ClusterMemberState::Serving, all),
+                        Some(own),
+                    )],
                 )
             }
             Some(cluster) => {
@@ -181,7 +186,7 @@ impl Operation for Show {
                         member_reports.iter().map(|(id, report)| (*id, report.samples.clone())),
                     ),
                 );
-                let with_report = |member: &MemberStatus| {
+                let with_report = |member: &ClusterMemberStatus| {
                     let report = if Some(member.member) == status.member {
                         Some(&own)
                     } else {
@@ -189,7 +194,10 @@ impl Operation for Show {
                     };
                     let name = member.name.to_string();
                     let slots = member.slots as u64;
-                    (MemberOverview::new(name, MemberState::from_status(member), slots), report.cloned())
+                    (
+                        ClusterMemberOverview::new(name, ClusterMemberState::from_status(member), slots),
+                        report.cloned(),
+                    )
                 };
                 (Some(status.name.to_string()), status.members.iter().map(with_report).collect())
             }
@@ -216,7 +224,7 @@ impl Operation for Show {
     }
 
     fn format_output(&self, overview: &ServerOverview) -> Vec<String> {
-        let row = |member: &MemberOverview| {
+        let row = |member: &ClusterMemberOverview| {
             let sessions = member.sessions.map_or("?".to_owned(), |sessions| sessions.to_string());
             vec![member.name.clone(), member.state_name().to_owned(), sessions, member.slots.to_string()]
         };
@@ -246,13 +254,13 @@ impl Operation for Show {
     }
 }
 
-impl MemberOverview {
+impl ClusterMemberOverview {
     /// The name of the cluster member's state, as it is displayed.
     pub fn state_name(&self) -> &'static str {
         if self.is_stalled { "stalled" } else { self.state.name() }
     }
 
-    fn new(name: String, state: MemberState, slots: u64) -> Self {
+    fn new(name: String, state: ClusterMemberState, slots: u64) -> Self {
         Self {
             name,
             state,
@@ -269,17 +277,24 @@ impl MemberOverview {
         }
     }
 
-    fn with_report(self, report: Option<MemberReport>) -> Self {
-        let Some(MemberReport {
-            version, uptime_seconds, sessions, concerns, jobs, scripts, is_stalled, ..
+    fn with_report(self, report: Option<ClusterMemberReport>) -> Self {
+        let Some(ClusterMemberReport {
+            version,
+            uptime_seconds,
+            sessions,
+            concerns,
+            jobs,
+            scripts,
+            is_stalled,
+            ..
         }) = report
         else {
             return self;
         };
-        let is_stalled = is_stalled && self.state == MemberState::Serving;
+        let is_stalled = is_stalled && self.state == ClusterMemberState::Serving;
         Self {
             // Released clients know only the present states.
-            state: if is_stalled { MemberState::Unreachable } else { self.state },
+            state: if is_stalled { ClusterMemberState::Unreachable } else { self.state },
             is_stalled,
             sessions: Some(sessions),
             version: Some(version),
@@ -295,14 +310,16 @@ impl MemberOverview {
 /// Fetches the reports of these members. Each gets its own request, so that a dead member does not hold up the others.
 async fn fetch_member_reports(
     context: &AdminContext,
-    others: &[&MemberStatus],
-) -> BTreeMap<u64, MemberReport> {
-    let start = |member: &&MemberStatus| {
+    others: &[&ClusterMemberStatus],
+) -> BTreeMap<u64, ClusterMemberReport> {
+    let start = |member: &&ClusterMemberStatus| {
         let administration = context.administration.clone();
         let id = member.member;
         tokio::spawn(async move {
-            let requests = administration
-                .request_each(vec![(MemberId(id), members::MemberAdminRequest::Report.encode())]);
+            let requests = administration.request_each(vec![(
+                ClusterMemberId(id),
+                members::ClusterMemberAdminRequest::Report.encode(),
+            )]);
             let response = timeout(MEMBER_REPORT_TIMEOUT, requests).await.ok()?.pop()??;
             Some((id, serde_json::from_slice(&response).ok()?))
         })
@@ -316,21 +333,28 @@ async fn fetch_member_reports(
 }
 
 /// Returns the members that appear in the slot history but are no longer in the cluster.
-fn removed_members(members: &[MemberOverview], slots: &[BTreeMap<String, u64>]) -> Vec<MemberOverview> {
+fn removed_members(
+    members: &[ClusterMemberOverview],
+    slots: &[BTreeMap<String, u64>],
+) -> Vec<ClusterMemberOverview> {
     let mut steps_ago = BTreeMap::new();
     for (ago, step) in (0..slots.len() as u64).rev().zip(slots) {
         steps_ago.extend(step.keys().map(|name| (name, ago)));
     }
     steps_ago.retain(|name, _| members.iter().all(|member| member.name != **name));
-    let member = |(name, ago): (&String, u64)| MemberOverview {
+    let member = |(name, ago): (&String, u64)| ClusterMemberOverview {
         gone_seconds: Some(ago * SAMPLE_INTERVAL.as_secs()),
-        ..MemberOverview::new(name.clone(), MemberState::Gone, 0)
+        ..ClusterMemberOverview::new(name.clone(), ClusterMemberState::Gone, 0)
     };
     steps_ago.into_iter().map(member).collect()
 }
 
 /// Corrects the members that the slot history shows as removed by the records of absent members.
-fn with_crashes(mut gone: Vec<MemberOverview>, records: &[MemberRecord], now: u64) -> Vec<MemberOverview> {
+fn with_crashes(
+    mut gone: Vec<ClusterMemberOverview>,
+    records: &[ClusterMemberRecord],
+    now: u64,
+) -> Vec<ClusterMemberOverview> {
     for record in records {
         let removed =
             gone.iter().position(|member| member.name == record.name).map(|index| gone.remove(index));
@@ -340,8 +364,8 @@ fn with_crashes(mut gone: Vec<MemberOverview>, records: &[MemberRecord], now: u6
             (RecordedState::Running, Some(removed)) => removed.gone_seconds,
             (RecordedState::Running, None) | (RecordedState::Dismissed(_), _) => continue,
         };
-        let member = MemberOverview::new(record.name.clone(), MemberState::Gone, 0);
-        gone.push(MemberOverview { gone_seconds, has_crashed: true, ..member });
+        let member = ClusterMemberOverview::new(record.name.clone(), ClusterMemberState::Gone, 0);
+        gone.push(ClusterMemberOverview { gone_seconds, has_crashed: true, ..member });
     }
     gone
 }
@@ -386,7 +410,10 @@ mod tests {
         };
         let step = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), 1)).collect();
         let slots = vec![step(&["a", "b"]), step(&["a", "b"]), step(&["a"]), step(&["a"])];
-        let found = removed_members(&[MemberOverview::new("a".to_owned(), MemberState::Serving, 1)], &slots);
+        let found = removed_members(
+            &[ClusterMemberOverview::new("a".to_owned(), ClusterMemberState::Serving, 1)],
+            &slots,
+        );
         let found: Vec<_> = found.iter().map(|member| (&*member.name, member.gone_seconds)).collect();
         assert_eq!(found, [("b", Some(2 * SAMPLE_INTERVAL.as_secs()))]);
         let points = history(slots, &[(0, samples(&[1, 2, 3, 4])), (2, samples(&[900, 10, 20]))]);

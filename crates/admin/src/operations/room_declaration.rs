@@ -22,7 +22,7 @@ use super::room_settings::{
 use super::rooms::require_room_service;
 use super::sending::validate_text;
 use crate::cli::table;
-use crate::inputs::{AccountJid, MemberInput, RoomJid, RoomValues};
+use crate::inputs::{AccountJid, RoomJid, RoomMemberInput, RoomValues};
 use crate::limits::{AUDIT_ADDRESSES_MAX, CONCURRENT_PROFILE_READS_MAX};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
@@ -45,15 +45,15 @@ pub struct Set {
     /// An owner, as ADDRESS or ADDRESS=NICKNAME
     #[arg(long = "owner", value_name = "PERSON")]
     #[serde(default)]
-    pub owners: Vec<MemberInput>,
+    pub owners: Vec<RoomMemberInput>,
     /// An admin, as ADDRESS or ADDRESS=NICKNAME
     #[arg(long = "admin", value_name = "PERSON")]
     #[serde(default)]
-    pub admins: Vec<MemberInput>,
+    pub admins: Vec<RoomMemberInput>,
     /// A member, as ADDRESS or ADDRESS=NICKNAME
     #[arg(long = "member", value_name = "PERSON")]
     #[serde(default)]
-    pub members: Vec<MemberInput>,
+    pub members: Vec<RoomMemberInput>,
     /// A person who loses their affiliation
     #[arg(long, value_name = "JID")]
     #[serde(default)]
@@ -117,7 +117,7 @@ impl Set {
         }
     }
 
-    fn ranked(&self) -> impl Iterator<Item = (&MemberInput, RoomAffiliation)> {
+    fn ranked(&self) -> impl Iterator<Item = (&RoomMemberInput, RoomAffiliation)> {
         let ranks = [
             (&self.owners, RoomAffiliation::Owner),
             (&self.admins, RoomAffiliation::Admin),
@@ -274,7 +274,7 @@ fn room_warnings(declaration: &RoomDeclaration, declared: &RoomDeclared) -> Vec<
 async fn declare(
     context: &AdminContext,
     caller: &Caller,
-    person: MemberInput,
+    person: RoomMemberInput,
     affiliation: RoomAffiliation,
 ) -> OperationResult<Option<DeclaredPerson>> {
     let jid: BareJid = person.jid.0;

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
-    DescribeMembers, MemberDescription, MemberDescriptions, SubscriptionObstacle, SubscriptionState,
+    DescribeRoomMembers, RoomMemberDescription, RoomMemberDescriptions, SubscriptionObstacle,
+    SubscriptionState,
 };
 use stentor_xmpp::{BareJid, IqType};
 
@@ -90,8 +91,8 @@ impl RoomMemberState {
     }
 }
 
-impl From<MemberDescription> for RoomMemberState {
-    fn from(member: MemberDescription) -> Self {
+impl From<RoomMemberDescription> for RoomMemberState {
+    fn from(member: RoomMemberDescription) -> Self {
         Self {
             jid: member.jid,
             affiliation: member.affiliation.name().to_owned(),
@@ -112,8 +113,8 @@ pub(super) async fn settled_members(
     if people.is_empty() {
         return Ok(Vec::new());
     }
-    let request = DescribeMembers { people }.to_element();
-    let is_open = |member: &MemberDescription| {
+    let request = DescribeRoomMembers { people }.to_element();
+    let is_open = |member: &RoomMemberDescription| {
         matches!(
             member.subscription,
             SubscriptionState::Unconfirmed | SubscriptionState::Waiting(SubscriptionObstacle::Undecided)
@@ -123,7 +124,7 @@ pub(super) async fn settled_members(
     let mut pause = SUBSCRIPTION_POLL_INTERVAL_MIN;
     loop {
         let response = context.send_iq(EntityKey::Room(room.clone()), IqType::Get, &request).await?;
-        let described = response.and_then(|response| MemberDescriptions::from_element(response.root()));
+        let described = response.and_then(|response| RoomMemberDescriptions::from_element(response.root()));
         let members =
             described.ok_or_else(|| ControlError::unexpected("the room did not describe its members"))?.all;
         if !members.iter().any(is_open) || start.elapsed() >= SUBSCRIPTION_WAIT {

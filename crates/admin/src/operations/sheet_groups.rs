@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_xmpp::BareJid;
 
 use super::account_rows::BadRow;
 use super::account_sheet::SheetRow;
 use super::group_names::{GroupLookup, group_address};
 use super::groups::{self, CreateGroup};
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson};
+use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use crate::inputs::{AccountJid, GroupJid};
 use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
 
@@ -87,9 +87,12 @@ impl SheetGroups {
         for group in self.by_address.values() {
             let joining = group.members.iter().map(|account| {
                 let username = account.local().unwrap_or_default().to_owned();
-                MemberChange::joining(PlannedPerson::Listed(username, MemberState::Active), &group.jid)
+                PlannedGroupChange::joining(
+                    PlannedPerson::Listed(username, GroupMemberState::Active),
+                    &group.jid,
+                )
             });
-            let mut plan = MemberPlan::new(context, group.jid.domain(), joining.collect()).await?;
+            let mut plan = GroupMemberPlan::new(context, group.jid.domain(), joining.collect()).await?;
             if let Some(lookup) = self.by_domain.get(group.jid.domain()) {
                 plan.name_new_groups(&lookup.new_groups);
             }

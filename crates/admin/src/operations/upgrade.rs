@@ -27,12 +27,13 @@ pub struct UpgradeReport {
     /// True if the active level is the newest level.
     pub is_finished: bool,
     /// The cluster members, by their names. A single server has none.
-    pub members: Vec<MemberLevels>,
+    pub members: Vec<ClusterMemberLevels>,
 }
 
 /// The format levels that a cluster member supports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct MemberLevels {
+#[schemars(rename = "MemberLevels")]
+pub struct ClusterMemberLevels {
     /// The cluster member.
     pub name: String,
     /// The lowest supported level.
@@ -44,11 +45,12 @@ pub struct MemberLevels {
 impl UpgradeReport {
     fn collect(context: &AdminContext) -> Self {
         let table = context.cluster.as_ref().map(|cluster| cluster.table());
-        let members = table.iter().flat_map(|table| table.members().values()).map(|member| MemberLevels {
-            name: member.info.name.to_string(),
-            lowest_level: member.info.levels.0.number(),
-            highest_level: member.info.levels.1.number(),
-        });
+        let members =
+            table.iter().flat_map(|table| table.members().values()).map(|member| ClusterMemberLevels {
+                name: member.info.name.to_string(),
+                lowest_level: member.info.levels.0.number(),
+                highest_level: member.info.levels.1.number(),
+            });
         let mut members: Vec<_> = members.collect();
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let level = context.administration.level().number();
@@ -98,7 +100,7 @@ impl Operation for Status {
     }
 
     fn format_output(&self, report: &UpgradeReport) -> Vec<String> {
-        let row = |MemberLevels { name, lowest_level, highest_level }: &MemberLevels| {
+        let row = |ClusterMemberLevels { name, lowest_level, highest_level }: &ClusterMemberLevels| {
             let levels = (*lowest_level..=*highest_level).map(|level| level.to_string());
             vec![name.clone(), levels.collect::<Vec<_>>().join(", ")]
         };
@@ -194,7 +196,7 @@ mod tests {
             // This member is the old one.
             (2, &[2, 3], "format level 2: upgrade a, then run `stentor cluster upgrade finish`"),
         ] {
-            let member = |(name, &highest_level): (char, &u16)| MemberLevels {
+            let member = |(name, &highest_level): (char, &u16)| ClusterMemberLevels {
                 name: name.into(),
                 lowest_level: 1,
                 highest_level,

@@ -12,7 +12,7 @@ use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
 use super::consequences::check_warnings;
-use super::member_plan::{MemberChange, MemberPlan, PlannedPerson, ids};
+use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson, ids};
 use crate::audit::list_addresses;
 use crate::groups::source_conflict_error;
 use crate::inputs::{AccountJid, GroupJid};
@@ -150,14 +150,14 @@ pub(super) async fn plan_for_account(
     account: &BareJid,
     joining: &[BareJid],
     leaving: &[BareJid],
-) -> OperationResult<MemberPlan> {
+) -> OperationResult<GroupMemberPlan> {
     let member = context.administration.group_member(account).await.map_err(ControlError::unavailable)?;
-    let change = member.map(|member| MemberChange {
+    let change = member.map(|member| PlannedGroupChange {
         person: PlannedPerson::Known(member),
         before: ids(leaving),
         after: ids(joining),
     });
-    MemberPlan::new(context, account.domain(), Vec::from_iter(change)).await
+    GroupMemberPlan::new(context, account.domain(), Vec::from_iter(change)).await
 }
 
 /// Waits a moment until an account knows of these changes, so that the next request sees them.

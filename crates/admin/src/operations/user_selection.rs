@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::account_model::DisabledRecord;
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_xmpp::{BareJid, is_guest};
 
 use super::account_rows::exists;
@@ -213,10 +213,10 @@ impl AccountFilter<'_> {
             return Ok(None);
         }
         let disabled = context.disabled_record(account).await?;
-        let is_match = match MemberState::of_account(disabled.as_ref()) {
-            MemberState::Active => !self.is_only_disabled,
-            MemberState::Disabled => true,
-            MemberState::Deleted => false,
+        let is_match = match GroupMemberState::of_account(disabled.as_ref()) {
+            GroupMemberState::Active => !self.is_only_disabled,
+            GroupMemberState::Disabled => true,
+            GroupMemberState::Deleted => false,
         };
         Ok(is_match.then(|| SelectedAccount { jid: account.clone(), disabled }))
     }

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityCommand;
 use stentor_entity_core::account_model::PendingDeletion;
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_entity_core::protocol::accounts::{RestoreAccount, TrashAccount};
 use stentor_jobs::trash::TrashEntry;
 use stentor_xmpp::BareJid;
@@ -117,7 +117,7 @@ async fn wait_for_lists(
             let stored = existing_group(context, group).await?.unwrap_or_default();
             let own = accounts.iter().filter(|account| account.domain() == group.domain());
             let mut members = own.filter_map(|account| stored.member(account.local()?));
-            if members.any(|member| (member.state == MemberState::Deleted) != is_deleted) {
+            if members.any(|member| (member.state == GroupMemberState::Deleted) != is_deleted) {
                 return Ok(false);
             }
         }

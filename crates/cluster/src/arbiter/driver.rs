@@ -1,14 +1,14 @@
 //! The interface that carries out the decisions of an arbiter.
 
 use super::requests::{PendingRequests, Requester};
-use super::{Arbiter, ArbiterBarrier, ArbiterState, ToMember};
+use super::{Arbiter, ArbiterBarrier, ArbiterState, ToClusterMember};
 use crate::limits::BROADCAST_BATCH_SIZE;
 use crate::wire::EventSource;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, CommandReply, CommitOffer, EntityEvent, EntityKey, Epoch, GateError, MemberId,
+    AbuseReport, ClusterMemberId, CommandReply, CommitOffer, EntityEvent, EntityKey, Epoch, GateError,
     OutgoingEffect, Password, PeerCommand, RequestId, RoutingTable, SessionKey, Slot, StoreQuery,
     SupervisorMessage, ToSession, UnreadableValue, WriteSet,
 };
@@ -75,7 +75,7 @@ pub trait ArbiterDriver: Sized {
 
     /// Sends a message to another member. Messages to one member stay in order. If the link is full, the message is
     /// returned through [`Arbiter::on_send_failed`].
-    fn send_to_member(&mut self, member: MemberId, message: ToMember);
+    fn send_to_member(&mut self, member: ClusterMemberId, message: ToClusterMember);
 
     /// Sends everything that is still buffered for this arbiter of the member.
     fn flush_to_arbiter(&mut self, arbiter: u16);
@@ -110,8 +110,8 @@ pub trait ArbiterDriver: Sized {
     fn deliver_member_response(&mut self, requester: Self::Requester, response: Bytes);
 
     /// Handles a request that another member addressed to this member itself. The driver must send back
-    /// [`ToMember::Response`], even if the response is empty.
-    fn handle_member_request(&mut self, member: MemberId, request_id: RequestId, request: Bytes);
+    /// [`ToClusterMember::Response`], even if the response is empty.
+    fn handle_member_request(&mut self, member: ClusterMemberId, request_id: RequestId, request: Bytes);
 
     /// Loads the entities of these slots that have work to do and are not loaded otherwise.
     fn preload(&mut self, slots: BTreeSet<Slot>);
@@ -174,7 +174,7 @@ pub enum ToArbiter {
     /// A message for a session, from an entity in this slot and epoch.
     Session((Slot, Epoch), SessionKey, ToSession),
     /// Messages from another member, whose table was not newer than this arbiter's.
-    FromMember(MemberId, Vec<ToMember>),
+    FromMember(ClusterMemberId, Vec<ToClusterMember>),
     /// A newer table.
     Table(Arc<RoutingTable>),
     /// All sessions of an arbiter have attached, according to this version of its table.
@@ -193,9 +193,9 @@ pub enum ToArbiter {
     /// The entities of this slot have ended. No message of theirs follows.
     Quiesced(Slot, ArbiterBarrier),
     /// A member was removed.
-    MemberRemoved(MemberId, ArbiterBarrier),
+    MemberRemoved(ClusterMemberId, ArbiterBarrier),
     /// A member cannot be reached.
-    Unreachable(MemberId),
+    Unreachable(ClusterMemberId),
     /// The lease is valid again.
     LeaseRenewed,
 }
@@ -255,7 +255,7 @@ pub enum MetricEvent {
     /// This many messages were received from another member.
     FromMembers(usize),
     /// A message of a slot's previous owner was dropped. The field is the member that sent it, if it was another one.
-    Stale(Option<MemberId>),
+    Stale(Option<ClusterMemberId>),
     /// An event from another member was returned, because its sender had used an older table.
     Returned,
     /// Presence arrived too late, because the slot of its receiver had moved. Its sender sends it again.

@@ -7,14 +7,14 @@ use super::{Arbiter, arbiter_of};
 use crate::wire::EventSource;
 use bytes::Bytes;
 use stentor_engine::{
-    CommandReply, EntityEvent, EntityKey, Epoch, FromSession, MemberId, RequestId, SessionKey, Slot,
+    ClusterMemberId, CommandReply, EntityEvent, EntityKey, Epoch, FromSession, RequestId, SessionKey, Slot,
     ToSession,
 };
 use stentor_xmpp::{StreamCondition, StreamError};
 
 /// A message for another member.
 #[derive(Debug)]
-pub enum ToMember {
+pub enum ToClusterMember {
     /// An event for an entity that the receiver owns.
     Event {
         /// The sender.
@@ -55,7 +55,7 @@ pub enum ToMember {
     },
 }
 
-impl ToMember {
+impl ToClusterMember {
     /// The number of the receiver's arbiter that handles this message. `arbiters` is how many there are.
     fn arbiter(&self, arbiters: u16) -> u16 {
         match self {
@@ -70,11 +70,11 @@ impl ToMember {
 pub fn group_by_arbiter<A: Requester>(
     arbiters: u16,
     requests: &PendingRequests<A>,
-    items: Vec<ToMember>,
-) -> Vec<Vec<ToMember>> {
-    let mut sorted: Vec<Vec<ToMember>> = (0..arbiters).map(|_| Vec::new()).collect();
+    items: Vec<ToClusterMember>,
+) -> Vec<Vec<ToClusterMember>> {
+    let mut sorted: Vec<Vec<ToClusterMember>> = (0..arbiters).map(|_| Vec::new()).collect();
     for item in items {
-        if let ToMember::Returned { event: EntityEvent::Command(request_id, _), .. } = &item {
+        if let ToClusterMember::Returned { event: EntityEvent::Command(request_id, _), .. } = &item {
             // Record first that the request is back here. Otherwise it would fail if the other member is lost next.
             requests.set_responder(*request_id, None);
         }
@@ -87,14 +87,14 @@ pub fn group_by_arbiter<A: Requester>(
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Handles a message that did not fit on a link, so that its sender learns of the loss.
-    pub fn on_send_failed(&mut self, item: ToMember) {
+    pub fn on_send_failed(&mut self, item: ToClusterMember) {
         match item {
-            ToMember::Event { key, event, .. } | ToMember::Returned { key, event, .. } => {
+            ToClusterMember::Event { key, event, .. } | ToClusterMember::Returned { key, event, .. } => {
                 self.reject(RejectReason::Member, &key, event);
             }
             // The session has missed a message, so it must end before it gets another. Its client then resumes. The
             // message that ends it is always accepted, unless its member was removed.
-            ToMember::Session { source, owner: Some(owner), session, message } => {
+            ToClusterMember::Session { source, owner: Some(owner), session, message } => {
                 if !matches!(message, ToSession::End(_)) {
                     let error = StreamError::new(StreamCondition::ResourceConstraint);
                     self.send_to_session(&owner, source.1, session, ToSession::End(error));
@@ -105,23 +105,25 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                     EntityEvent::Session(session, FromSession::Aborted),
                 );
             }
-            ToMember::Request(request_id, _) => self.on_member_response(request_id, None),
-            ToMember::Session { owner: None, .. } | ToMember::Reply(..) | ToMember::Response(..) => {}
+            ToClusterMember::Request(request_id, _) => self.on_member_response(request_id, None),
+            ToClusterMember::Session { owner: None, .. }
+            | ToClusterMember::Reply(..)
+            | ToClusterMember::Response(..) => {}
         }
     }
 
     /// Handles messages from another member, whose table was not newer than this arbiter's.
-    pub(super) fn handle_member_messages(&mut self, member: MemberId, items: Vec<ToMember>) {
+    pub(super) fn handle_member_messages(&mut self, member: ClusterMemberId, items: Vec<ToClusterMember>) {
         self.0.record_metric(MetricEvent::FromMembers(items.len()));
         for item in items {
             match item {
-                ToMember::Event { source: EventSource::Entity(slot, epoch), .. }
-                | ToMember::Session { source: (slot, epoch), .. }
+                ToClusterMember::Event { source: EventSource::Entity(slot, epoch), .. }
+                | ToClusterMember::Session { source: (slot, epoch), .. }
                     if self.0.state().slots.is_stale(slot, epoch) =>
                 {
                     self.0.record_metric(MetricEvent::Stale(Some(member)));
                 }
-                ToMember::Event { source, key, epoch, event } => {
+                ToClusterMember::Event { source, key, epoch, event } => {
                     if self.0.state().slots.is_current(&key, epoch) {
                         if let Some(event) = self.register_remote_request(member, event) {
                             self.dispatch(source, key, event);
@@ -129,24 +131,24 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                     } else {
                         self.0.record_metric(MetricEvent::Returned);
                         let version = self.0.state().slots.table().version();
-                        self.0.send_to_member(member, ToMember::Returned { version, key, event });
+                        self.0.send_to_member(member, ToClusterMember::Returned { version, key, event });
                     }
                 }
-                ToMember::Session { source, session, message, .. } => {
+                ToClusterMember::Session { source, session, message, .. } => {
                     self.send_to_local_session(source, session, message);
                 }
-                ToMember::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
-                ToMember::Request(request_id, request) => {
+                ToClusterMember::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
+                ToClusterMember::Request(request_id, request) => {
                     self.0.handle_member_request(member, request_id, request)
                 }
-                ToMember::Response(request_id, response) => {
+                ToClusterMember::Response(request_id, response) => {
                     self.on_member_response(request_id, Some(response))
                 }
-                ToMember::Returned { key, event, .. } if is_overtaken(&event) => {
+                ToClusterMember::Returned { key, event, .. } if is_overtaken(&event) => {
                     self.0.record_metric(MetricEvent::Overtaken);
                     self.decline(&key, event);
                 }
-                ToMember::Returned { version, key, event } => {
+                ToClusterMember::Returned { version, key, event } => {
                     self.dispatch_versioned(version, EventSource::Member, key, event);
                 }
             }
@@ -155,17 +157,21 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Assigns a local id to a request of another member. If too many requests are pending, the request fails and is
     /// not executed: its reply could not be delivered, and the other member would retry.
-    fn register_remote_request(&mut self, member: MemberId, event: EntityEvent) -> Option<EntityEvent> {
+    fn register_remote_request(
+        &mut self,
+        member: ClusterMemberId,
+        event: EntityEvent,
+    ) -> Option<EntityEvent> {
         let EntityEvent::Command(request_id, command) = event else { return Some(event) };
         let local_id = self.0.requests().register_remote(member, request_id);
         if local_id.is_none() {
-            self.0.send_to_member(member, ToMember::Reply(request_id, CommandReply::Failed));
+            self.0.send_to_member(member, ToClusterMember::Reply(request_id, CommandReply::Failed));
         }
         local_id.map(|local_id| EntityEvent::Command(local_id, command))
     }
 
     /// A member was removed, and its sessions with it. Their events are dropped, and entities detach them.
-    pub(super) fn on_member_removed(&mut self, member: MemberId, barrier: &ArbiterBarrier) {
+    pub(super) fn on_member_removed(&mut self, member: ClusterMemberId, barrier: &ArbiterBarrier) {
         let state = self.0.state();
         let given = state.slots.on_member_removed(member);
         state.returned.on_member_removed(member);

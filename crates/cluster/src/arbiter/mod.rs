@@ -19,7 +19,7 @@ pub use driver::{
     ArbiterDriver, ArbiterReport, ArbiterTimer, MailboxResult, MetricEvent, RejectReason, ToArbiter, ToEntity,
 };
 pub use frame_batch::{FrameBatch, rerouted, unpack};
-pub use members::{ToMember, group_by_arbiter};
+pub use members::{ToClusterMember, group_by_arbiter};
 pub use requests::{PendingRequests, Requester};
 pub use state::{ArbiterState, arbiter_of};
 pub use waiting::{ArbiterBarrier, HandoverProgress};

@@ -2,10 +2,12 @@
 
 use super::driver::{ArbiterDriver, ArbiterTimer, MetricEvent};
 use super::requests::RequestOrigin;
-use super::{Arbiter, ToMember};
+use super::{Arbiter, ToClusterMember};
 use crate::wire::EventSource;
 use bytes::Bytes;
-use stentor_engine::{CommandReply, EntityKey, Epoch, MemberId, OutgoingEffect, RequestId, ShellOutput};
+use stentor_engine::{
+    ClusterMemberId, CommandReply, EntityKey, Epoch, OutgoingEffect, RequestId, ShellOutput,
+};
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Carries out the outputs of an entity's shell, in order.
@@ -94,7 +96,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         match self.0.requests().take(request_id) {
             Some(RequestOrigin::Local(requester)) => self.0.reply(requester, reply),
             Some(RequestOrigin::Member(member, request_id)) => {
-                self.0.send_to_member(member, ToMember::Reply(request_id, reply))
+                self.0.send_to_member(member, ToClusterMember::Reply(request_id, reply))
             }
             None => {}
         }
@@ -102,10 +104,10 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Sends a request that is addressed to another member itself. If too many requests are pending, `requester` is
     /// dropped.
-    pub fn send_member_request(&mut self, member: MemberId, requester: D::Requester, request: Bytes) {
+    pub fn send_member_request(&mut self, member: ClusterMemberId, requester: D::Requester, request: Bytes) {
         if let Some(request_id) = self.0.requests().register(requester) {
             self.0.requests().set_responder(request_id, Some(member));
-            self.0.send_to_member(member, ToMember::Request(request_id, request));
+            self.0.send_to_member(member, ToClusterMember::Request(request_id, request));
         }
     }
 

@@ -4,7 +4,7 @@ use crate::limits::PENDING_REQUESTS_MAX;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use stentor_engine::{MemberId, RequestId, Slot};
+use stentor_engine::{ClusterMemberId, RequestId, Slot};
 
 /// A part of this process that waits for a response.
 pub trait Requester {
@@ -18,14 +18,14 @@ pub(super) enum RequestOrigin<A> {
     /// A requester in this process.
     Local(A),
     /// Another member, and the id that the request has there.
-    Member(MemberId, RequestId),
+    Member(ClusterMemberId, RequestId),
 }
 
 #[derive(Debug)]
 struct PendingRequest<A> {
     origin: RequestOrigin<A>,
     /// The member that must respond, if it is another one.
-    responder: Option<MemberId>,
+    responder: Option<ClusterMemberId>,
     /// The slot of the local entity that has received the request.
     slot: Option<Slot>,
 }
@@ -70,7 +70,11 @@ impl<A: Requester> PendingRequests<A> {
     }
 
     /// Registers a request of another member. `request_id` is its id at that member.
-    pub(super) fn register_remote(&self, member: MemberId, request_id: RequestId) -> Option<RequestId> {
+    pub(super) fn register_remote(
+        &self,
+        member: ClusterMemberId,
+        request_id: RequestId,
+    ) -> Option<RequestId> {
         self.insert(RequestOrigin::Member(member, request_id))
     }
 
@@ -97,7 +101,7 @@ impl<A: Requester> PendingRequests<A> {
     }
 
     /// Removes a request only if another member sent it. Returns that member and the request's id there.
-    pub(super) fn take_remote(&self, request_id: RequestId) -> Option<(MemberId, RequestId)> {
+    pub(super) fn take_remote(&self, request_id: RequestId) -> Option<(ClusterMemberId, RequestId)> {
         let mut waiting = self.lock();
         let &RequestOrigin::Member(member, number) = &waiting.get(&request_id)?.origin else { return None };
         waiting.remove(&request_id);
@@ -105,7 +109,7 @@ impl<A: Requester> PendingRequests<A> {
     }
 
     /// Records that the request was sent to that member, or was returned (`None`).
-    pub(super) fn set_responder(&self, request_id: RequestId, member: Option<MemberId>) {
+    pub(super) fn set_responder(&self, request_id: RequestId, member: Option<ClusterMemberId>) {
         if let Some(waiting) = self.lock().get_mut(&request_id) {
             waiting.responder = member;
         }
@@ -128,7 +132,7 @@ impl<A: Requester> PendingRequests<A> {
     }
 
     /// Drops the requests from and to a member that was removed.
-    pub(super) fn on_member_removed(&self, member: MemberId) {
+    pub(super) fn on_member_removed(&self, member: ClusterMemberId) {
         let is_of =
             |origin: &RequestOrigin<A>| matches!(origin, RequestOrigin::Member(of, _) if *of == member);
         self.lock().retain(|_, waiting| waiting.responder != Some(member) && !is_of(&waiting.origin));

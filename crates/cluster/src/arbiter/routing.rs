@@ -2,13 +2,13 @@
 
 use super::driver::{ArbiterDriver, ArbiterTimer, MailboxResult, MetricEvent, RejectReason, ToArbiter};
 use super::waiting::rejection_for;
-use super::{Arbiter, ToMember, arbiter_of};
+use super::{Arbiter, ToClusterMember, arbiter_of};
 use crate::limits::GATHER_TIMEOUT_MS;
 use crate::wire::EventSource;
 use crate::{RouteDecision, SessionEnd};
 use stentor_engine::{
-    CommitError, EntityEvent, EntityKey, Epoch, MemberId, OutgoingEffect, QueryResult, SessionKey, Slot,
-    SupervisorMessage, ToSession,
+    ClusterMemberId, CommitError, EntityEvent, EntityKey, Epoch, OutgoingEffect, QueryResult, SessionKey,
+    Slot, SupervisorMessage, ToSession,
 };
 
 impl<D: ArbiterDriver> Arbiter<'_, D> {
@@ -99,19 +99,19 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         &mut self,
         source: EventSource,
         key: EntityKey,
-        (member, epoch): (MemberId, Epoch),
+        (member, epoch): (ClusterMemberId, Epoch),
         mut event: EntityEvent,
     ) {
         if let EntityEvent::Command(request_id, _) = &mut event {
             if let Some((requester, number)) = self.0.requests().take_remote(*request_id) {
                 *request_id = number;
                 let version = self.0.state().slots.table().version();
-                self.0.send_to_member(requester, ToMember::Returned { version, key, event });
+                self.0.send_to_member(requester, ToClusterMember::Returned { version, key, event });
                 return;
             }
             self.0.requests().set_responder(*request_id, Some(member));
         }
-        self.0.send_to_member(member, ToMember::Event { source, key, epoch, event });
+        self.0.send_to_member(member, ToClusterMember::Event { source, key, epoch, event });
     }
 
     fn deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) {
@@ -201,7 +201,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             return;
         }
         let owner = Some(owner.clone());
-        self.0.send_to_member(session.member, ToMember::Session { owner, source, session, message });
+        self.0.send_to_member(session.member, ToClusterMember::Session { owner, source, session, message });
     }
 
     /// Sends a message to a session of this member. A message of a slot's former owner is dropped. The session may be

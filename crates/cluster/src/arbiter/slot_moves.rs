@@ -8,7 +8,7 @@ use crate::wire::EventSource;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, EntityEvent, EntityKey, MemberId, RoutingTable, SessionHandover, SessionKey, Slot,
+    ClusterMemberId, CommandReply, EntityEvent, EntityKey, RoutingTable, SessionHandover, SessionKey, Slot,
     ToSession,
 };
 
@@ -55,7 +55,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Makes the sessions of these slots attach to the next owners. All arbiters are notified once all of them have
     /// attached, and all messages that removed members had not accepted were sent again.
-    fn attach_sessions(&mut self, version: u64, slots: &HashSet<Slot>, removed: BTreeSet<MemberId>) {
+    fn attach_sessions(&mut self, version: u64, slots: &HashSet<Slot>, removed: BTreeSet<ClusterMemberId>) {
         let sessions = self.0.sessions_in(|slot| slots.contains(&slot));
         for serial in &sessions {
             self.0.send_to_session(*serial, ToSession::Reattach);
@@ -102,7 +102,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     }
 
     /// A member cannot be reached. Sessions of its users end here, so that their clients resume where they can.
-    pub(super) fn on_member_unreachable(&mut self, member: MemberId) {
+    pub(super) fn on_member_unreachable(&mut self, member: ClusterMemberId) {
         let table = Arc::clone(self.0.state().slots.table());
         for serial in self.0.sessions_in(|slot| table.owner(slot).member == Some(member)) {
             self.0.abort_session(serial);

@@ -5,7 +5,7 @@ use super::waiting::{HandoverProgress, PendingAttachments, RetiringSlots, Return
 use crate::SlotRouter;
 use crate::detached_streams::DetachedStreams;
 use std::sync::Arc;
-use stentor_engine::{MemberId, RoutingTable, Slot};
+use stentor_engine::{ClusterMemberId, RoutingTable, Slot};
 
 /// The arbiter's copy of the routing table, the events that wait for it, and the sessions that are to be handed over.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct ArbiterState {
 impl ArbiterState {
     /// The data of arbiter `number` of `arbiters`. `table` is the first table, in which every slot of this member is
     /// open.
-    pub fn new(number: u16, arbiters: u16, me: MemberId, table: Arc<RoutingTable>) -> Self {
+    pub fn new(number: u16, arbiters: u16, me: ClusterMemberId, table: Arc<RoutingTable>) -> Self {
         Self {
             number,
             arbiters,
@@ -56,7 +56,7 @@ impl ArbiterState {
     }
 
     /// This member.
-    pub fn me(&self) -> MemberId {
+    pub fn me(&self) -> ClusterMemberId {
         self.slots.me()
     }
 

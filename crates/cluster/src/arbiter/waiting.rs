@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use stentor_engine::{
-    CommandReply, EntityEvent, EntityKey, Epoch, FromSession, MemberId, OutgoingEffect, Slot, ToSession,
+    ClusterMemberId, CommandReply, EntityEvent, EntityKey, Epoch, FromSession, OutgoingEffect, Slot,
+    ToSession,
 };
 use stentor_xmpp::{Jid, PresenceType, StanzaCondition, StanzaKind, StreamCondition, StreamError, ns};
 
@@ -14,7 +15,7 @@ use stentor_xmpp::{Jid, PresenceType, StanzaCondition, StanzaKind, StreamConditi
 struct AttachmentRound {
     version: u64,
     sessions: BTreeSet<u64>,
-    removed_members: BTreeSet<MemberId>,
+    removed_members: BTreeSet<ClusterMemberId>,
 }
 
 /// The sessions of an arbiter that must still attach to new slot owners, grouped by the version of the routing table
@@ -30,7 +31,7 @@ impl PendingAttachments {
         &mut self,
         version: u64,
         sessions: BTreeSet<u64>,
-        removed_members: BTreeSet<MemberId>,
+        removed_members: BTreeSet<ClusterMemberId>,
     ) {
         self.0.push(AttachmentRound { version, sessions, removed_members });
     }
@@ -43,7 +44,7 @@ impl PendingAttachments {
     }
 
     /// All events that this removed member had not accepted were returned.
-    pub(crate) fn on_member_removed(&mut self, member: MemberId) {
+    pub(crate) fn on_member_removed(&mut self, member: ClusterMemberId) {
         for round in &mut self.0 {
             round.removed_members.remove(&member);
         }
@@ -203,7 +204,7 @@ impl ReturnedEvents {
     }
 
     /// A member was removed. Events from its sessions are dropped.
-    pub(crate) fn on_member_removed(&mut self, member: MemberId) {
+    pub(crate) fn on_member_removed(&mut self, member: ClusterMemberId) {
         self.0.retain(|(.., event)| event.session().is_none_or(|session| session.member != member));
     }
 
@@ -268,7 +269,7 @@ pub(crate) fn rejection_for(
 mod tests {
     use super::{ArbiterBarrier, HandoverProgress, PendingAttachments, is_overtaken, rejection_for};
     use std::collections::BTreeSet;
-    use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey, StreamEnd};
+    use stentor_engine::{ClusterMemberId, EntityEvent, FromSession, SessionKey, StreamEnd};
     use stentor_xmpp::Stanza;
 
     #[test]
@@ -288,7 +289,7 @@ mod tests {
 
     #[test]
     fn ended_session_gets_no_rejection() {
-        let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+        let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 };
         let is_answered = |event| rejection_for(EntityEvent::Session(session, event), |_| None).is_some();
         assert!(is_answered(FromSession::AckRequest { attachment: 1 }));
         assert!(!is_answered(FromSession::Aborted));
@@ -297,7 +298,7 @@ mod tests {
 
     #[test]
     fn round_completes_after_attachments_and_returned_events() {
-        let member = MemberId(7);
+        let member = ClusterMemberId(7);
         let mut attachments = PendingAttachments::default();
         attachments.begin(5, BTreeSet::from([1, 2]), BTreeSet::from([member]));
         attachments.begin(6, BTreeSet::from([2]), BTreeSet::new());

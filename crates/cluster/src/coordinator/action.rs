@@ -2,7 +2,7 @@
 
 use crate::PeerMessage;
 use std::sync::Arc;
-use stentor_engine::{MemberId, MemberInfo, RegistryRequest, RoutingTable, Slot};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, RegistryRequest, RoutingTable, Slot};
 
 /// A request to the runtime. Requests must be carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub enum CoordinatorAction {
     /// flight.
     Request(RegistryRequest),
     /// This process has become a member with this id. The first table follows.
-    Joined(MemberId),
+    Joined(ClusterMemberId),
     /// The lease is valid until then, on the local clock. Effects may be sent before that time, including those that
     /// have waited since the last lease expired.
     Lease {
@@ -20,41 +20,41 @@ pub enum CoordinatorAction {
         until: u64,
     },
     /// Create a link to this member of the table. Messages that are sent before the link is up wait for it.
-    Connect(MemberId, MemberInfo),
+    Connect(ClusterMemberId, ClusterMemberInfo),
     /// A newer table, which contains this member. The runtime installs it, stops its entities of slots that now belong
     /// to others, and lets its own sessions of moved slots attach to the next owners. Then it calls
     /// [`super::SlotCoordinator::on_handed_over`]. Slots that this member has gained are gathering until
     /// [`CoordinatorAction::Gathered`].
     Install(Arc<RoutingTable>),
     /// A member is no longer in the table, and its sessions have ended. Close its link.
-    MemberRemoved(MemberId),
+    MemberRemoved(ClusterMemberId),
     /// A member of the table had no link for so long that local sessions of its users should end. Their clients
     /// resume where they can. Repeated at the same interval while there is no link.
-    Unreachable(MemberId),
+    Unreachable(ClusterMemberId),
     /// All members have handed over their sessions of these slots, or cannot do so any more. The slots are fully
     /// open.
     Gathered {
         /// The slots.
         slots: Vec<Slot>,
         /// Members that have not handed over in time. Their sessions of users in these slots count as lost.
-        missed: Vec<MemberId>,
+        missed: Vec<ClusterMemberId>,
     },
     /// Accept no more events for these slots, because they must move. Call [`super::SlotCoordinator::on_quiesced`] for
     /// each slot once all its batches have a result and it has no work in flight.
     Quiesce(Vec<Slot>),
     /// Send this over the link with that member, behind everything that was sent before.
-    Send(MemberId, PeerMessage),
+    Send(ClusterMemberId, PeerMessage),
     /// The member has drained. It has no slot left, and has received everything that others sent to its entities. Or
     /// no other member can take its slots. The runtime ends its sessions, and calls [`super::SlotCoordinator::leave`].
     Drained,
     /// The membership is over. No effect of this incarnation may be sent any more. This coordinator returns no more
     /// actions.
-    Ended(MembershipEnd),
+    Ended(ClusterMembershipEnd),
 }
 
 /// Why a process is not a member, or no longer one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MembershipEnd {
+pub enum ClusterMembershipEnd {
     /// It has left on request.
     #[error("this server has left the cluster")]
     Left,
@@ -111,7 +111,7 @@ pub enum MembershipEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GossipHint {
     /// A member may be dead.
-    Suspected(MemberId),
+    Suspected(ClusterMemberId),
     /// A member has this version of the table.
     Version(u64),
 }

@@ -8,14 +8,14 @@
 //! only until it should have reconnected. That time counts from the loss of the link, so a member that was cut off
 //! earlier delays no takeover.
 
-use super::awaited_members::AwaitedMembers;
+use super::awaited_members::AwaitedClusterMembers;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{MemberId, Slot};
+use stentor_engine::{ClusterMemberId, Slot};
 
 #[derive(Debug)]
 struct GainedSlots {
     slots: BTreeSet<Slot>,
-    awaited: AwaitedMembers,
+    awaited: AwaitedClusterMembers,
 }
 
 /// The slots that are gathering.
@@ -24,7 +24,7 @@ pub(super) struct GatheringSlots {
     /// By the version of the table.
     gained: BTreeMap<u64, GainedSlots>,
     /// The members without a link, each with the time until which it is awaited.
-    unlinked: BTreeMap<MemberId, u64>,
+    unlinked: BTreeMap<ClusterMemberId, u64>,
 }
 
 impl GatheringSlots {
@@ -34,10 +34,11 @@ impl GatheringSlots {
         now: u64,
         version: u64,
         slots: BTreeSet<Slot>,
-        waiting: BTreeSet<MemberId>,
+        waiting: BTreeSet<ClusterMemberId>,
     ) {
         if !slots.is_empty() {
-            self.gained.insert(version, GainedSlots { slots, awaited: AwaitedMembers::new(now, waiting) });
+            self.gained
+                .insert(version, GainedSlots { slots, awaited: AwaitedClusterMembers::new(now, waiting) });
         }
     }
 
@@ -49,25 +50,25 @@ impl GatheringSlots {
     }
 
     /// A member has handed over everything that moved by this version or an earlier one.
-    pub(super) fn on_handed_over(&mut self, member: MemberId, version: u64) {
+    pub(super) fn on_handed_over(&mut self, member: ClusterMemberId, version: u64) {
         for gained in self.gained.range_mut(..=version).map(|(_, gained)| gained) {
             gained.awaited.remove(member);
         }
     }
 
     /// Records that a member has no link. It is not awaited after `until`, or after an earlier deadline that it has.
-    pub(super) fn unlinked(&mut self, member: MemberId, until: u64) {
+    pub(super) fn unlinked(&mut self, member: ClusterMemberId, until: u64) {
         let known = self.unlinked.entry(member).or_insert(until);
         *known = until.min(*known);
     }
 
     /// There is a link with a member.
-    pub(super) fn on_link_up(&mut self, member: MemberId) {
+    pub(super) fn on_link_up(&mut self, member: ClusterMemberId) {
         self.unlinked.remove(&member);
     }
 
     /// A member was removed, and its sessions are lost.
-    pub(super) fn on_member_removed(&mut self, member: MemberId) {
+    pub(super) fn on_member_removed(&mut self, member: ClusterMemberId) {
         self.unlinked.remove(&member);
         self.on_handed_over(member, u64::MAX);
     }
@@ -83,7 +84,7 @@ impl GatheringSlots {
     }
 
     /// The slots for which no response is awaited any more, each group with the members that have not responded.
-    pub(super) fn take_completed(&mut self, now: u64) -> Vec<(Vec<Slot>, Vec<MemberId>)> {
+    pub(super) fn take_completed(&mut self, now: u64) -> Vec<(Vec<Slot>, Vec<ClusterMemberId>)> {
         let is_unreachable = |member| self.unlinked.get(&member).is_some_and(|until| now >= *until);
         let complete = self.gained.extract_if(.., |_, gained| {
             gained.awaited.is_finished(now) || gained.awaited.are_all(is_unreachable)
@@ -98,7 +99,7 @@ impl GatheringSlots {
     }
 
     /// The newest version for which this member's response is awaited.
-    pub(super) fn awaited_version(&self, member: MemberId) -> Option<u64> {
+    pub(super) fn awaited_version(&self, member: ClusterMemberId) -> Option<u64> {
         let last = self.gained.iter().rev().find(|(_, gained)| gained.awaited.contains(member));
         last.map(|(version, _)| *version)
     }

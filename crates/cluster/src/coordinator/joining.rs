@@ -1,7 +1,7 @@
 //! Joins the cluster: checks whether a live member prevents it, and sends the join request to the register.
 
-use super::state::{CoordinatorState, MembershipIntent};
-use super::{MembershipEnd, RegisterRequestKind};
+use super::state::{ClusterMembershipIntent, CoordinatorState};
+use super::{ClusterMembershipEnd, RegisterRequestKind};
 use stentor_engine::RegistryRequest;
 
 /// The number of observed renewals that proves a member alive. One is not enough, because it may have been in flight
@@ -9,12 +9,12 @@ use stentor_engine::RegistryRequest;
 const LIVENESS_RENEWALS_MIN: u32 = 2;
 
 /// Does everything that is possible at `now`. Returns the reason if the attempt to join is over.
-pub(super) fn step(now: u64, state: &mut CoordinatorState) -> Option<MembershipEnd> {
+pub(super) fn step(now: u64, state: &mut CoordinatorState) -> Option<ClusterMembershipEnd> {
     if state.requests.is_in_flight(RegisterRequestKind::Join) {
         return None;
     }
-    if state.intent != MembershipIntent::Stay {
-        return Some(MembershipEnd::Left);
+    if state.intent != ClusterMembershipIntent::Stay {
+        return Some(ClusterMembershipEnd::Left);
     }
     state.refresh_table(now);
     if !state.may_decide() {

@@ -3,7 +3,7 @@
 
 use crate::limits::{FENCE_STAGGER_MAX, FENCE_STAGGER_MS, FENCE_TIMEOUT_MS, FRESH_MS, OBSERVATION_GAP_MS};
 use std::collections::BTreeMap;
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 #[derive(Debug)]
 struct ObservedLease {
@@ -18,7 +18,7 @@ struct ObservedLease {
 /// The observed counters.
 #[derive(Debug, Default)]
 pub(super) struct LeaseMonitor {
-    leases: BTreeMap<MemberId, ObservedLease>,
+    leases: BTreeMap<ClusterMemberId, ObservedLease>,
     /// When the last reading was requested. Later changes are unknown.
     requested_at: u64,
     /// When the response to the last reading arrived.
@@ -28,7 +28,12 @@ pub(super) struct LeaseMonitor {
 impl LeaseMonitor {
     /// Records the counters of all members, from a request that was sent at `requested_at` and completed at `now`.
     /// Returns false if the observation had to restart, because the store was unavailable or this process paused.
-    pub(super) fn record(&mut self, requested_at: u64, now: u64, counters: &[(MemberId, u64)]) -> bool {
+    pub(super) fn record(
+        &mut self,
+        requested_at: u64,
+        now: u64,
+        counters: &[(ClusterMemberId, u64)],
+    ) -> bool {
         // A renewal has waited for its commit, and a later reading has overtaken it.
         if requested_at < self.requested_at {
             return true;
@@ -61,34 +66,34 @@ impl LeaseMonitor {
     }
 
     /// The observation of this member starts again, because the register has refused to remove it.
-    pub(super) fn forget(&mut self, member: MemberId) {
+    pub(super) fn forget(&mut self, member: ClusterMemberId) {
         self.leases.remove(&member);
     }
 
     /// How many renewals of this member were observed.
-    pub(super) fn renewals(&self, member: MemberId) -> u32 {
+    pub(super) fn renewals(&self, member: ClusterMemberId) -> u32 {
         self.leases.get(&member).map_or(0, |lease| lease.renewals)
     }
 
     /// The counter of a member that was silent long enough to be fenced.
-    pub(super) fn silent(&self, member: MemberId) -> Option<u64> {
+    pub(super) fn silent(&self, member: ClusterMemberId) -> Option<u64> {
         self.silent_for(member, FENCE_TIMEOUT_MS)
     }
 
     /// The counter of a member that was silent long enough to be fenced by a member that is ranked after `before` live
     /// ones. Such a member waits longer, so that the others can act first.
-    pub(super) fn silent_behind(&self, member: MemberId, before: usize) -> Option<u64> {
+    pub(super) fn silent_behind(&self, member: ClusterMemberId, before: usize) -> Option<u64> {
         let before = (before as u64).min(FENCE_STAGGER_MAX);
         self.silent_for(member, FENCE_TIMEOUT_MS + FENCE_STAGGER_MS * before)
     }
 
-    fn silent_for(&self, member: MemberId, period: u64) -> Option<u64> {
+    fn silent_for(&self, member: ClusterMemberId, period: u64) -> Option<u64> {
         let lease = self.leases.get(&member)?;
         (self.requested_at >= lease.since + period).then_some(lease.counter)
     }
 
     /// True if this member was recently seen to renew its lease.
-    pub(super) fn is_fresh(&self, member: MemberId) -> bool {
+    pub(super) fn is_fresh(&self, member: ClusterMemberId) -> bool {
         self.leases
             .get(&member)
             .is_some_and(|lease| lease.renewals > 0 && self.requested_at < lease.since + FRESH_MS)
@@ -99,7 +104,7 @@ impl LeaseMonitor {
 mod tests {
     use super::*;
 
-    const OTHER: MemberId = MemberId(2);
+    const OTHER: ClusterMemberId = ClusterMemberId(2);
 
     /// True if a member may be fenced after these readings. Each reading has the times of its request and its response,
     /// and the counter.

@@ -6,20 +6,20 @@ use super::gathering::GatheringSlots;
 use super::move_barrier::MoveBarrier;
 use super::moves::SlotMoves;
 use super::placement::SlotPlacement;
-use super::state::{CoordinatorState, MembershipIntent};
-use super::{CoordinatorAction, MembershipEnd};
+use super::state::{ClusterMembershipIntent, CoordinatorState};
+use super::{ClusterMembershipEnd, CoordinatorAction};
 use crate::PeerMessage;
 use crate::limits::{
     LEASE_MS, OBSERVATION_GAP_MS, UNLINKED_AFTER_SILENCE_MS, UNLINKED_TIMEOUT_MS, UNREACHABLE_TIMEOUT_MS,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_engine::{MemberId, RegistryRequest, RoutingTable, RoutingTableChange, Slot};
+use stentor_engine::{ClusterMemberId, RegistryRequest, RoutingTable, RoutingTableChange, Slot};
 
 /// The state of a coordinator that has joined.
 #[derive(Debug)]
-pub(super) struct ActiveMembership {
-    me: MemberId,
+pub(super) struct ActiveClusterMembership {
+    me: ClusterMemberId,
     /// The version of the table by which it became a member. Older versions do not contain it.
     since: u64,
     /// When its lease runs out, on the local clock.
@@ -38,24 +38,29 @@ pub(super) struct ActiveMembership {
     /// True if the target owners of this member's slots may have changed.
     is_changed: bool,
     /// The members that could be given slots when this was last checked.
-    eligible_members: Vec<MemberId>,
+    eligible_members: Vec<ClusterMemberId>,
     /// The other members. The value is when to report one as unreachable next. `None` while there is a link.
-    links: BTreeMap<MemberId, Option<u64>>,
+    links: BTreeMap<ClusterMemberId, Option<u64>>,
     /// Members that never had a link with this one. The value is true once that has lasted for
     /// [`UNREACHABLE_TIMEOUT_MS`].
-    unlinked: BTreeMap<MemberId, bool>,
+    unlinked: BTreeMap<ClusterMemberId, bool>,
     /// The version up to which all sessions of this member have attached.
     handed_over: u64,
     /// The members that wait for this one to hand over, each with the version.
-    awaited: BTreeMap<MemberId, u64>,
+    awaited: BTreeMap<ClusterMemberId, u64>,
     has_drained: bool,
-    /// When [`ActiveMembership::step`] was last called.
+    /// When [`ActiveClusterMembership::step`] was last called.
     last_step_at: u64,
 }
 
-impl ActiveMembership {
+impl ActiveClusterMembership {
     /// Creates the state of a process that became a member in table version `since`, and starts its lease.
-    pub(super) fn new(me: MemberId, since: u64, requested_at: u64, state: &mut CoordinatorState) -> Self {
+    pub(super) fn new(
+        me: ClusterMemberId,
+        since: u64,
+        requested_at: u64,
+        state: &mut CoordinatorState,
+    ) -> Self {
         let mut this = Self {
             me,
             since,
@@ -90,7 +95,7 @@ impl ActiveMembership {
             state.lease_monitor.restart();
         }
         self.lease = self.lease.max(requested_at + LEASE_MS);
-        if !matches!(state.intent, MembershipIntent::Leave(_)) {
+        if !matches!(state.intent, ClusterMembershipIntent::Leave(_)) {
             state.actions.push_back(CoordinatorAction::Lease { until: self.lease });
         }
     }
@@ -106,7 +111,7 @@ impl ActiveMembership {
     }
 
     /// Does everything that is possible at `now`. Returns the reason if the membership is over.
-    pub(super) fn step(&mut self, now: u64, state: &mut CoordinatorState) -> Option<MembershipEnd> {
+    pub(super) fn step(&mut self, now: u64, state: &mut CoordinatorState) -> Option<ClusterMembershipEnd> {
         let is_newer = state.table.version() > self.installed.version();
         if is_newer && state.table.version() >= self.since {
             // The same id can only belong to another member if the store has lost the first assignment.
@@ -141,7 +146,7 @@ impl ActiveMembership {
     pub(super) fn handle_peer_message(
         &mut self,
         now: u64,
-        from: MemberId,
+        from: ClusterMemberId,
         message: &PeerMessage,
         state: &mut CoordinatorState,
     ) {
@@ -187,7 +192,7 @@ impl ActiveMembership {
     pub(super) fn on_link_changed(
         &mut self,
         now: u64,
-        member: MemberId,
+        member: ClusterMemberId,
         is_linked: bool,
         state: &mut CoordinatorState,
     ) {
@@ -210,7 +215,7 @@ impl ActiveMembership {
     }
 
     /// The link with a member was lost after a long silence.
-    pub(super) fn on_link_timeout(&mut self, now: u64, member: MemberId) {
+    pub(super) fn on_link_timeout(&mut self, now: u64, member: ClusterMemberId) {
         if self.links.get(&member).is_some_and(Option::is_some) {
             self.gathering.unlinked(member, now + UNLINKED_AFTER_SILENCE_MS);
         }
@@ -232,8 +237,8 @@ impl ActiveMembership {
     /// The members whose responses are needed: they may have something to hand over, or messages in flight to them. A
     /// member without slots that never had a link has neither, for example one with an untrusted certificate. Waiting
     /// for it would only delay the others.
-    fn members_to_await(&self) -> BTreeSet<MemberId> {
-        let is_uninvolved = |id: &MemberId| {
+    fn members_to_await(&self) -> BTreeSet<ClusterMemberId> {
+        let is_uninvolved = |id: &ClusterMemberId| {
             self.unlinked.get(id) == Some(&true) && self.installed.slots_of(*id).next().is_none()
         };
         self.links.keys().copied().filter(|id| !is_uninvolved(id)).collect()
@@ -269,7 +274,7 @@ impl ActiveMembership {
         version: u64,
         state: &mut CoordinatorState,
     ) {
-        let new_owners: BTreeSet<MemberId> = change.moves.iter().map(|(_, taker)| *taker).collect();
+        let new_owners: BTreeSet<ClusterMemberId> = change.moves.iter().map(|(_, taker)| *taker).collect();
         for new_owner in new_owners.into_iter().filter(|new_owner| *new_owner != self.me) {
             let message = PeerMessage::Version(version);
             state.actions.push_back(CoordinatorAction::Send(new_owner, message));
@@ -291,7 +296,7 @@ impl ActiveMembership {
         let before = core::mem::replace(&mut self.installed, Arc::clone(&state.table));
         let after = &self.installed;
         let is_first = before.version() < self.since;
-        let others: BTreeSet<MemberId> =
+        let others: BTreeSet<ClusterMemberId> =
             after.members().keys().copied().filter(|id| *id != self.me).collect();
         for id in others.iter().filter(|id| before.member(**id).is_none()) {
             self.links.insert(*id, Some(now + UNREACHABLE_TIMEOUT_MS));
@@ -341,7 +346,7 @@ impl ActiveMembership {
         let is_barrier_started = has_none && self.drain_barrier.begin(now, after.version(), linked);
         if is_first || is_barrier_started || !gained.is_empty() {
             let announce =
-                |id: &MemberId| CoordinatorAction::Send(*id, PeerMessage::Version(after.version()));
+                |id: &ClusterMemberId| CoordinatorAction::Send(*id, PeerMessage::Version(after.version()));
             state.actions.extend(others.iter().map(announce));
         }
         // Its own sessions must attach as well.
@@ -353,7 +358,7 @@ impl ActiveMembership {
             let incompatible =
                 state.incompatible_members(Some(self.me)).into_iter().find(|(id, _)| *id < self.me);
             if let Some((_, ending)) = incompatible {
-                state.intent = MembershipIntent::Leave(ending);
+                state.intent = ClusterMembershipIntent::Leave(ending);
             }
         }
     }
@@ -367,13 +372,13 @@ impl ActiveMembership {
 
     /// True if a member may be given slots. It must be this member, or have a link with this one and have renewed its
     /// lease recently.
-    fn is_eligible(&self, member: MemberId, state: &CoordinatorState) -> bool {
+    fn is_eligible(&self, member: ClusterMemberId, state: &CoordinatorState) -> bool {
         member == self.me || self.links.get(&member) == Some(&None) && state.lease_monitor.is_fresh(member)
     }
 
     /// Decides what to change. The table is the newest known version.
     fn decide(&mut self, now: u64, state: &mut CoordinatorState) {
-        if matches!(state.intent, MembershipIntent::Leave(_)) {
+        if matches!(state.intent, ClusterMembershipIntent::Leave(_)) {
             if !state.may_change(now) {
                 return;
             }
@@ -399,7 +404,7 @@ impl ActiveMembership {
             }
         }
         let is_draining = self.installed.member(self.me).is_some_and(|member| member.is_draining);
-        if state.intent == MembershipIntent::Drain && !is_draining {
+        if state.intent == ClusterMembershipIntent::Drain && !is_draining {
             state
                 .change(now, RoutingTableChange { draining: Some(self.me), ..RoutingTableChange::default() });
             return;
@@ -442,9 +447,9 @@ impl ActiveMembership {
 }
 
 /// Why this member is no longer in the table.
-pub(super) fn ending(state: &CoordinatorState) -> MembershipEnd {
+pub(super) fn ending(state: &CoordinatorState) -> ClusterMembershipEnd {
     match &state.intent {
-        MembershipIntent::Leave(membership_end) => membership_end.clone(),
-        MembershipIntent::Stay | MembershipIntent::Drain => MembershipEnd::Fenced,
+        ClusterMembershipIntent::Leave(membership_end) => membership_end.clone(),
+        ClusterMembershipIntent::Stay | ClusterMembershipIntent::Drain => ClusterMembershipEnd::Fenced,
     }
 }

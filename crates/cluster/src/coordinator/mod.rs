@@ -37,17 +37,17 @@ mod rendezvous;
 mod requests;
 mod state;
 
-pub use action::{CoordinatorAction, GossipHint, MembershipEnd, RegisterRequestKind};
+pub use action::{ClusterMembershipEnd, CoordinatorAction, GossipHint, RegisterRequestKind};
 
 use crate::PeerMessage;
-use member::ActiveMembership;
-use state::{CoordinatorState, MembershipIntent};
-use stentor_engine::{InjectedBugs, MemberId, MemberInfo, RegistryResponse, Slot};
+use member::ActiveClusterMembership;
+use state::{ClusterMembershipIntent, CoordinatorState};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, InjectedBugs, RegistryResponse, Slot};
 
 #[derive(Debug)]
-enum MembershipPhase {
+enum ClusterMembershipPhase {
     Joining,
-    Member(Box<ActiveMembership>),
+    Member(Box<ActiveClusterMembership>),
     Ended,
 }
 
@@ -55,17 +55,17 @@ enum MembershipPhase {
 #[derive(Debug)]
 pub struct SlotCoordinator {
     state: CoordinatorState,
-    phase: MembershipPhase,
+    phase: ClusterMembershipPhase,
     now: u64,
     injected_bugs: InjectedBugs,
 }
 
 impl SlotCoordinator {
     /// Creates the coordinator of a process that wants to join. It starts with the first [`SlotCoordinator::tick`].
-    pub fn new(info: MemberInfo) -> Self {
+    pub fn new(info: ClusterMemberInfo) -> Self {
         Self {
             state: CoordinatorState::new(info),
-            phase: MembershipPhase::Joining,
+            phase: ClusterMembershipPhase::Joining,
             now: 0,
             injected_bugs: InjectedBugs::default(),
         }
@@ -87,9 +87,9 @@ impl SlotCoordinator {
     pub fn tick(&mut self, now: u64) {
         self.now = now;
         let ending = match &mut self.phase {
-            MembershipPhase::Joining => joining::step(now, &mut self.state),
-            MembershipPhase::Member(member) => member.step(now, &mut self.state),
-            MembershipPhase::Ended => None,
+            ClusterMembershipPhase::Joining => joining::step(now, &mut self.state),
+            ClusterMembershipPhase::Member(member) => member.step(now, &mut self.state),
+            ClusterMembershipPhase::Ended => None,
         };
         if let Some(ending) = ending {
             self.end(ending);
@@ -99,9 +99,9 @@ impl SlotCoordinator {
     /// When to call [`SlotCoordinator::tick`] if nothing happens before. `None` after the end.
     pub fn next_deadline(&self) -> Option<u64> {
         let of_member = match &self.phase {
-            MembershipPhase::Joining => None,
-            MembershipPhase::Member(member) => Some(member.deadlines()),
-            MembershipPhase::Ended => return None,
+            ClusterMembershipPhase::Joining => None,
+            ClusterMembershipPhase::Member(member) => Some(member.deadlines()),
+            ClusterMembershipPhase::Ended => return None,
         };
         // Earlier deadlines were handled, or wait for something else.
         let deadlines = self.state.requests.deadlines().chain(of_member.into_iter().flatten());
@@ -112,7 +112,7 @@ impl SlotCoordinator {
     /// [`RegistryResponse::Failed`]. Until then no other request of its kind is sent.
     pub fn on_reply(&mut self, now: u64, kind: RegisterRequestKind, mut reply: RegistryResponse) {
         let Some(sent) = self.state.requests.on_reply(kind) else { return };
-        if matches!(self.phase, MembershipPhase::Ended) {
+        if matches!(self.phase, ClusterMembershipPhase::Ended) {
             return;
         }
         if self.injected_bugs.is_enabled(InjectedBugs::IGNORE_RENEWED_COUNTERS)
@@ -121,25 +121,29 @@ impl SlotCoordinator {
         {
             counters.clear();
         }
-        let update = MembershipUpdate::from_reply(kind, &reply);
+        let update = ClusterMembershipUpdate::from_reply(kind, &reply);
         let change = self.state.on_reply(sent, now, kind, reply);
         if self.state.has_rolled_back {
             self.on_rollback(now);
         }
         match (&mut self.phase, update) {
-            (MembershipPhase::Joining, MembershipUpdate::Joined(id, version)) => {
+            (ClusterMembershipPhase::Joining, ClusterMembershipUpdate::Joined(id, version)) => {
                 self.state.on_version_seen(now, version);
-                let member = ActiveMembership::new(id, version, sent, &mut self.state);
-                self.phase = MembershipPhase::Member(Box::new(member));
+                let member = ActiveClusterMembership::new(id, version, sent, &mut self.state);
+                self.phase = ClusterMembershipPhase::Member(Box::new(member));
             }
-            (MembershipPhase::Member(_), MembershipUpdate::Fenced) => self.end(member::ending(&self.state)),
-            (MembershipPhase::Member(member), MembershipUpdate::Renewed) => {
+            (ClusterMembershipPhase::Member(_), ClusterMembershipUpdate::Fenced) => {
+                self.end(member::ending(&self.state))
+            }
+            (ClusterMembershipPhase::Member(member), ClusterMembershipUpdate::Renewed) => {
                 self.state.requests.on_renewed(sent);
                 member.on_renewed(sent, &mut self.state);
                 member.on_leases_read(&self.state);
             }
-            (MembershipPhase::Member(member), MembershipUpdate::Leases) => member.on_leases_read(&self.state),
-            (MembershipPhase::Member(member), MembershipUpdate::Other) => {
+            (ClusterMembershipPhase::Member(member), ClusterMembershipUpdate::Leases) => {
+                member.on_leases_read(&self.state)
+            }
+            (ClusterMembershipPhase::Member(member), ClusterMembershipUpdate::Other) => {
                 if let Some((change, version)) = change {
                     member.on_change_applied(&change, version, &mut self.state);
                 }
@@ -150,8 +154,8 @@ impl SlotCoordinator {
     }
 
     /// Another member sent a message about the cluster over its link.
-    pub fn handle_peer_message(&mut self, now: u64, from: MemberId, message: &PeerMessage) {
-        if let MembershipPhase::Member(member) = &mut self.phase {
+    pub fn handle_peer_message(&mut self, now: u64, from: ClusterMemberId, message: &PeerMessage) {
+        if let ClusterMembershipPhase::Member(member) = &mut self.phase {
             member.handle_peer_message(now, from, message, &mut self.state);
         }
         self.tick(now);
@@ -167,8 +171,8 @@ impl SlotCoordinator {
     }
 
     /// The link with a member has come up, or is down.
-    pub fn on_link_changed(&mut self, now: u64, member: MemberId, is_linked: bool) {
-        if let MembershipPhase::Member(membership) = &mut self.phase {
+    pub fn on_link_changed(&mut self, now: u64, member: ClusterMemberId, is_linked: bool) {
+        if let ClusterMembershipPhase::Member(membership) = &mut self.phase {
             membership.on_link_changed(now, member, is_linked, &mut self.state);
         }
         self.tick(now);
@@ -176,15 +180,15 @@ impl SlotCoordinator {
 
     /// The link with a member is down because nothing was received for seconds. That time counts as time without a
     /// link. Call this after [`SlotCoordinator::on_link_changed`].
-    pub fn on_link_timeout(&mut self, now: u64, member: MemberId) {
-        if let MembershipPhase::Member(membership) = &mut self.phase {
+    pub fn on_link_timeout(&mut self, now: u64, member: ClusterMemberId) {
+        if let ClusterMembershipPhase::Member(membership) = &mut self.phase {
             membership.on_link_timeout(now, member);
         }
     }
 
     /// Reports that a quiescing slot has no more work in flight here. All messages of its entities are on the links.
     pub fn on_quiesced(&mut self, now: u64, slot: Slot) {
-        if let MembershipPhase::Member(member) = &mut self.phase {
+        if let ClusterMembershipPhase::Member(member) = &mut self.phase {
             member.on_quiesced(slot);
         }
         self.tick(now);
@@ -193,7 +197,7 @@ impl SlotCoordinator {
     /// All local sessions whose users' slots moved by this version have attached to the next owners, and their
     /// messages are on the links. Must be called for every installed table, or for a newer one instead.
     pub fn on_handed_over(&mut self, now: u64, version: u64) {
-        if let MembershipPhase::Member(member) = &mut self.phase {
+        if let ClusterMembershipPhase::Member(member) = &mut self.phase {
             member.handed_over(version, &mut self.state);
         }
         self.tick(now);
@@ -202,8 +206,8 @@ impl SlotCoordinator {
     /// Starts to give all slots away. [`CoordinatorAction::Drained`] follows when none is left. A process that has not
     /// joined yet gives up joining.
     pub fn drain(&mut self, now: u64) {
-        if self.state.intent == MembershipIntent::Stay {
-            self.state.intent = MembershipIntent::Drain;
+        if self.state.intent == ClusterMembershipIntent::Stay {
+            self.state.intent = ClusterMembershipIntent::Drain;
         }
         self.tick(now);
     }
@@ -212,8 +216,8 @@ impl SlotCoordinator {
     /// more. [`CoordinatorAction::Ended`] follows at the end. If the process stops before, the others fence this member
     /// later.
     pub fn leave(&mut self, now: u64) {
-        if !matches!(self.state.intent, MembershipIntent::Leave(_)) {
-            self.state.intent = MembershipIntent::Leave(MembershipEnd::Left);
+        if !matches!(self.state.intent, ClusterMembershipIntent::Leave(_)) {
+            self.state.intent = ClusterMembershipIntent::Leave(ClusterMembershipEnd::Left);
         }
         self.tick(now);
     }
@@ -221,46 +225,48 @@ impl SlotCoordinator {
     /// True if effects may be sent: the lease is valid on the local clock.
     pub fn may_release(&self, now: u64) -> bool {
         match &self.phase {
-            MembershipPhase::Member(_)
+            ClusterMembershipPhase::Member(_)
                 if self.injected_bugs.is_enabled(InjectedBugs::SERVE_AFTER_THE_LEASE) =>
             {
                 true
             }
-            MembershipPhase::Member(member) => {
-                now < member.lease() && !matches!(self.state.intent, MembershipIntent::Leave(_))
+            ClusterMembershipPhase::Member(member) => {
+                now < member.lease() && !matches!(self.state.intent, ClusterMembershipIntent::Leave(_))
             }
-            MembershipPhase::Joining | MembershipPhase::Ended => false,
+            ClusterMembershipPhase::Joining | ClusterMembershipPhase::Ended => false,
         }
     }
 
     /// This member's table is no longer that of the register.
     fn on_rollback(&mut self, now: u64) {
         self.state.forget_table(now);
-        if matches!(self.phase, MembershipPhase::Member(_)) {
+        if matches!(self.phase, ClusterMembershipPhase::Member(_)) {
             let membership_end = match &self.state.intent {
-                MembershipIntent::Leave(membership_end) => membership_end.clone(),
-                MembershipIntent::Stay | MembershipIntent::Drain => MembershipEnd::WentBack,
+                ClusterMembershipIntent::Leave(membership_end) => membership_end.clone(),
+                ClusterMembershipIntent::Stay | ClusterMembershipIntent::Drain => {
+                    ClusterMembershipEnd::WentBack
+                }
             };
             self.end(membership_end);
         }
     }
 
-    fn end(&mut self, membership_end: MembershipEnd) {
-        self.phase = MembershipPhase::Ended;
+    fn end(&mut self, membership_end: ClusterMembershipEnd) {
+        self.phase = ClusterMembershipPhase::Ended;
         self.state.actions.push_back(CoordinatorAction::Ended(membership_end));
     }
 }
 
 /// The part of a response whose handling depends on whether the coordinator has joined.
-enum MembershipUpdate {
-    Joined(MemberId, u64),
+enum ClusterMembershipUpdate {
+    Joined(ClusterMemberId, u64),
     Renewed,
     Fenced,
     Leases,
     Other,
 }
 
-impl MembershipUpdate {
+impl ClusterMembershipUpdate {
     fn from_reply(kind: RegisterRequestKind, reply: &RegistryResponse) -> Self {
         match (kind, reply) {
             (RegisterRequestKind::Join, RegistryResponse::Joined { member, version }) => {

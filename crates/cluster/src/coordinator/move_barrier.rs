@@ -5,13 +5,13 @@
 //! table that moves the slot, by which it would be dropped as one of a former owner. The next owner can rely on the
 //! others having received these messages.
 
-use super::awaited_members::AwaitedMembers;
-use stentor_engine::{MemberId, Slot};
+use super::awaited_members::AwaitedClusterMembers;
+use stentor_engine::{ClusterMemberId, Slot};
 
 #[derive(Debug)]
 struct BarrierRequest {
     slots: Vec<Slot>,
-    awaited: AwaitedMembers,
+    awaited: AwaitedClusterMembers,
 }
 
 /// Asks other members to confirm that they have received all messages from slots that are about to move.
@@ -37,25 +37,30 @@ impl MoveBarrier {
     }
 
     /// Starts the next request to these members, if it is due. Returns its number.
-    pub(super) fn start_request(&mut self, now: u64, members: impl Iterator<Item = MemberId>) -> Option<u64> {
+    pub(super) fn start_request(
+        &mut self,
+        now: u64,
+        members: impl Iterator<Item = ClusterMemberId>,
+    ) -> Option<u64> {
         if !self.is_due() {
             return None;
         }
         let slots = core::mem::take(&mut self.ended);
-        self.in_flight = Some(BarrierRequest { slots, awaited: AwaitedMembers::new(now, members.collect()) });
+        self.in_flight =
+            Some(BarrierRequest { slots, awaited: AwaitedClusterMembers::new(now, members.collect()) });
         self.number += 1;
         Some(self.number)
     }
 
     /// Records a member's acknowledgement of the request with this number.
-    pub(super) fn on_ack(&mut self, member: MemberId, number: u64) {
+    pub(super) fn on_ack(&mut self, member: ClusterMemberId, number: u64) {
         if number == self.number {
             self.on_member_removed(member);
         }
     }
 
     /// A member was removed.
-    pub(super) fn on_member_removed(&mut self, member: MemberId) {
+    pub(super) fn on_member_removed(&mut self, member: ClusterMemberId) {
         if let Some(in_flight) = &mut self.in_flight {
             in_flight.awaited.remove(member);
         }
@@ -88,8 +93,8 @@ mod tests {
     use super::*;
     use crate::limits::GATHER_TIMEOUT_MS;
 
-    const NEAR: MemberId = MemberId(2);
-    const FAR: MemberId = MemberId(3);
+    const NEAR: ClusterMemberId = ClusterMemberId(2);
+    const FAR: ClusterMemberId = ClusterMemberId(3);
 
     #[test]
     fn slot_is_quiesced_when_all_members_have_acknowledged() {

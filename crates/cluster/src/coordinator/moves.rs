@@ -2,11 +2,11 @@
 
 use crate::limits::{MOVE_DELAY_MS, MOVES_MAX};
 use std::collections::BTreeMap;
-use stentor_engine::{MemberId, Slot};
+use stentor_engine::{ClusterMemberId, Slot};
 
 #[derive(Debug)]
 struct SlotMove {
-    to: MemberId,
+    to: ClusterMemberId,
     is_quiesced: bool,
 }
 
@@ -22,7 +22,11 @@ impl SlotMoves {
     /// Sets the next owners: `wanted` has all slots of this member that belong elsewhere. Returns the slots that
     /// begin to quiesce, as many as the limit allows. If a quiescing slot shall stay after all, it moves to this
     /// member itself. Users in it have ended, and only a take-over brings their sessions back.
-    pub(super) fn set_targets(&mut self, me: MemberId, wanted: &BTreeMap<Slot, MemberId>) -> Vec<Slot> {
+    pub(super) fn set_targets(
+        &mut self,
+        me: ClusterMemberId,
+        wanted: &BTreeMap<Slot, ClusterMemberId>,
+    ) -> Vec<Slot> {
         for (slot, slot_move) in &mut self.moving {
             slot_move.to = wanted.get(slot).copied().unwrap_or(me);
         }
@@ -54,7 +58,7 @@ impl SlotMoves {
     }
 
     /// The slots that can move at this time. None if others are expected to join them soon.
-    pub(super) fn ready(&self, now: u64) -> Vec<(Slot, MemberId)> {
+    pub(super) fn ready(&self, now: u64) -> Vec<(Slot, ClusterMemberId)> {
         let is_time = self.deadline().is_some_and(|deadline| now >= deadline);
         if !is_time && self.moving.values().any(|moving| !moving.is_quiesced) {
             return Vec::new();

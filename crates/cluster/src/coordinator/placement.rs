@@ -11,20 +11,21 @@
 use super::rendezvous::{nearest, nearest_beyond};
 use crate::limits::SHARE_PERCENT_MAX;
 use std::collections::{BTreeMap, BinaryHeap};
-use stentor_engine::{MemberId, MemberInfo, Slot};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, Slot};
 
 /// The target owners for one list of members.
 #[derive(Debug, Default)]
 pub(super) struct SlotPlacement {
-    members: Vec<(MemberId, MemberInfo)>,
-    owners: BTreeMap<Slot, MemberId>,
+    members: Vec<(ClusterMemberId, ClusterMemberInfo)>,
+    owners: BTreeMap<Slot, ClusterMemberId>,
 }
 
 impl SlotPlacement {
-    pub(super) fn new(members: &[(MemberId, &MemberInfo)]) -> Self {
+    pub(super) fn new(members: &[(ClusterMemberId, &ClusterMemberInfo)]) -> Self {
         let weights = members.iter().map(|(_, info)| u64::from(info.weight)).sum();
-        let empty =
-            |(id, info): &(MemberId, &MemberInfo)| (*id, (limit(info.weight, weights), BinaryHeap::new()));
+        let empty = |(id, info): &(ClusterMemberId, &ClusterMemberInfo)| {
+            (*id, (limit(info.weight, weights), BinaryHeap::new()))
+        };
         let mut shares: BTreeMap<_, _> = members.iter().map(empty).collect();
         for mut slot in Slot::all() {
             let mut refused_by = None;
@@ -38,7 +39,7 @@ impl SlotPlacement {
                 refused_by = Some((distance, id));
             }
         }
-        let of_member = |(id, (_, slots)): (MemberId, (usize, BinaryHeap<(u64, Slot)>))| {
+        let of_member = |(id, (_, slots)): (ClusterMemberId, (usize, BinaryHeap<(u64, Slot)>))| {
             slots.into_iter().map(move |(_, slot)| (slot, id))
         };
         let owners = shares.into_iter().flat_map(of_member).collect();
@@ -46,7 +47,7 @@ impl SlotPlacement {
     }
 
     /// Computes the placement again, if it is for other members.
-    pub(super) fn update(&mut self, members: &[(MemberId, &MemberInfo)]) {
+    pub(super) fn update(&mut self, members: &[(ClusterMemberId, &ClusterMemberInfo)]) {
         if !self.members.iter().map(|(id, info)| (*id, info)).eq(members.iter().copied()) {
             *self = Self::new(members);
         }
@@ -54,7 +55,11 @@ impl SlotPlacement {
 
     /// The member of `candidates` that suits the slot best: its target owner, or else the nearest one. All members with
     /// the same table put any two members in the same order. `candidates` is sorted by id.
-    pub(super) fn best_owner(&self, candidates: &[(MemberId, &MemberInfo)], slot: Slot) -> Option<MemberId> {
+    pub(super) fn best_owner(
+        &self,
+        candidates: &[(ClusterMemberId, &ClusterMemberInfo)],
+        slot: Slot,
+    ) -> Option<ClusterMemberId> {
         let target = self
             .owners
             .get(&slot)
@@ -79,7 +84,7 @@ mod tests {
 
     fn owners(weights: &[u16]) -> Vec<u64> {
         let infos: Vec<_> = (0..).zip(weights).map(|(id, weight)| info(&format!("m{id}"), *weight)).collect();
-        let members: Vec<_> = (0..).map(MemberId).zip(&infos).collect();
+        let members: Vec<_> = (0..).map(ClusterMemberId).zip(&infos).collect();
         let placement = SlotPlacement::new(&members);
         Slot::all().map(|slot| placement.owners.get(&slot).expect("every slot has an owner").0).collect()
     }

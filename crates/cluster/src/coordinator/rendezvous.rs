@@ -4,7 +4,7 @@
 //! proportion. The distance depends on the member's name, not its id, so a member that comes back gets the same
 //! slots. All members must compute the same result, so only whole numbers are used.
 
-use stentor_engine::{MemberId, MemberInfo, Slot};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, Slot};
 
 /// Fraction bits of the logarithm.
 const FRACTION_BITS: u32 = 24;
@@ -12,18 +12,21 @@ const FRACTION_BITS: u32 = 24;
 const WEIGHT_BITS: u32 = 16;
 
 /// The member that is nearest to the slot. `None` if no member has a weight above zero.
-pub(super) fn nearest(members: &[(MemberId, &MemberInfo)], slot: Slot) -> Option<MemberId> {
+pub(super) fn nearest(
+    members: &[(ClusterMemberId, &ClusterMemberInfo)],
+    slot: Slot,
+) -> Option<ClusterMemberId> {
     nearest_beyond(members, slot, None).map(|(_, id)| id)
 }
 
 /// The nearest member that is farther from the slot than `beyond`, with its distance. Of two members with the same
 /// distance, the one with the lower id is nearer.
 pub(super) fn nearest_beyond(
-    members: &[(MemberId, &MemberInfo)],
+    members: &[(ClusterMemberId, &ClusterMemberInfo)],
     slot: Slot,
-    beyond: Option<(u64, MemberId)>,
-) -> Option<(u64, MemberId)> {
-    let mut nearest: Option<(u64, MemberId)> = None;
+    beyond: Option<(u64, ClusterMemberId)>,
+) -> Option<(u64, ClusterMemberId)> {
+    let mut nearest: Option<(u64, ClusterMemberId)> = None;
     for (id, info) in members.iter().filter(|(_, info)| info.weight > 0) {
         let hash = number(&info.name, u64::from(slot.number()));
         let weight = u64::from(info.weight);
@@ -74,9 +77,9 @@ pub(super) mod tests {
     use super::*;
     use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-    pub(crate) fn info(name: &str, weight: u16) -> MemberInfo {
+    pub(crate) fn info(name: &str, weight: u16) -> ClusterMemberInfo {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
-        MemberInfo {
+        ClusterMemberInfo {
             name: name.into(),
             link: address,
             gossip: address,
@@ -88,9 +91,9 @@ pub(super) mod tests {
     }
 
     /// The owner of each slot, as an index into the list of members.
-    fn owners(infos: &[MemberInfo]) -> Vec<usize> {
+    fn owners(infos: &[ClusterMemberInfo]) -> Vec<usize> {
         let members: Vec<_> =
-            infos.iter().enumerate().map(|(at, info)| (MemberId(at as u64), info)).collect();
+            infos.iter().enumerate().map(|(at, info)| (ClusterMemberId(at as u64), info)).collect();
         Slot::all().map(|slot| nearest(&members, slot).expect("somebody").0 as usize).collect()
     }
 

@@ -4,28 +4,28 @@
 use super::lease_monitor::LeaseMonitor;
 use super::placement::SlotPlacement;
 use super::requests::RegisterRequests;
-use super::{CoordinatorAction, MembershipEnd, RegisterRequestKind, rendezvous};
+use super::{ClusterMembershipEnd, CoordinatorAction, RegisterRequestKind, rendezvous};
 use crate::limits::{CHANGE_BACKOFF_MS, CHANGE_BACKOFF_UNITS_MAX};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    MemberId, MemberInfo, RegistryRequest, RegistryResponse, RoutingTable, RoutingTableChange,
+    ClusterMemberId, ClusterMemberInfo, RegistryRequest, RegistryResponse, RoutingTable, RoutingTableChange,
     RoutingTableDiff, Slot,
 };
 
 /// The runtime's request for this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum MembershipIntent {
+pub(super) enum ClusterMembershipIntent {
     Stay,
     Drain,
-    Leave(MembershipEnd),
+    Leave(ClusterMembershipEnd),
 }
 
 /// The state that a coordinator has in every phase.
 #[derive(Debug)]
 pub(super) struct CoordinatorState {
-    pub(super) info: MemberInfo,
-    pub(super) intent: MembershipIntent,
+    pub(super) info: ClusterMemberInfo,
+    pub(super) intent: ClusterMembershipIntent,
     pub(super) table: Arc<RoutingTable>,
     /// When this member got that table.
     table_received_at: u64,
@@ -47,10 +47,10 @@ pub(super) struct CoordinatorState {
 }
 
 impl CoordinatorState {
-    pub(super) fn new(info: MemberInfo) -> Self {
+    pub(super) fn new(info: ClusterMemberInfo) -> Self {
         Self {
             info,
-            intent: MembershipIntent::Stay,
+            intent: ClusterMembershipIntent::Stay,
             table: Arc::new(RoutingTable::empty()),
             table_received_at: 0,
             has_rolled_back: false,
@@ -251,10 +251,10 @@ impl CoordinatorState {
     /// members. If no member is eligible, it gives them to members that are not known to be silent.
     pub(super) fn fence(
         &self,
-        silent: &[(MemberId, u64)],
-        is_eligible: impl Fn(MemberId) -> bool,
+        silent: &[(ClusterMemberId, u64)],
+        is_eligible: impl Fn(ClusterMemberId) -> bool,
     ) -> RoutingTableChange {
-        let removed: Vec<MemberId> = silent.iter().map(|(member, _)| *member).collect();
+        let removed: Vec<ClusterMemberId> = silent.iter().map(|(member, _)| *member).collect();
         let moves = self.assign_slots(&removed, is_eligible);
         RoutingTableChange { moves, removed, unchanged: silent.to_vec(), ..RoutingTableChange::default() }
     }
@@ -262,17 +262,17 @@ impl CoordinatorState {
     /// The next owners of slots that belong to removed members or to nobody.
     pub(super) fn assign_slots(
         &self,
-        removed: &[MemberId],
-        is_eligible: impl Fn(MemberId) -> bool,
-    ) -> Vec<(Slot, MemberId)> {
-        let stay = |member: MemberId| !removed.contains(&member);
+        removed: &[ClusterMemberId],
+        is_eligible: impl Fn(ClusterMemberId) -> bool,
+    ) -> Vec<(Slot, ClusterMemberId)> {
+        let stay = |member: ClusterMemberId| !removed.contains(&member);
         let mut candidates = self.eligible_members(|member| stay(member) && is_eligible(member));
         if candidates.is_empty() {
             candidates =
                 self.eligible_members(|member| stay(member) && self.lease_monitor.silent(member).is_none());
         }
         let placement = SlotPlacement::new(&self.eligible_members(stay));
-        let remain: BTreeSet<MemberId> =
+        let remain: BTreeSet<ClusterMemberId> =
             self.table.members().keys().copied().filter(|id| stay(*id)).collect();
         Slot::all()
             .filter(|slot| self.table.owner(*slot).member.is_none_or(|owner| !remain.contains(&owner)))
@@ -283,8 +283,8 @@ impl CoordinatorState {
     /// The `is_eligible` members that may be given slots. Members that drain may not.
     pub(super) fn eligible_members(
         &self,
-        is_eligible: impl Fn(MemberId) -> bool,
-    ) -> Vec<(MemberId, &MemberInfo)> {
+        is_eligible: impl Fn(ClusterMemberId) -> bool,
+    ) -> Vec<(ClusterMemberId, &ClusterMemberInfo)> {
         let eligible =
             self.table.members().iter().filter(|(id, member)| !member.is_draining && is_eligible(**id));
         eligible.map(|(id, member)| (*id, &member.info)).collect()
@@ -292,7 +292,7 @@ impl CoordinatorState {
 
     /// Members other than `me` that `me` may fence at this time. It depends on how many live members come before
     /// `me`.
-    pub(super) fn silent_members(&self, me: Option<MemberId>) -> Vec<(MemberId, u64)> {
+    pub(super) fn silent_members(&self, me: Option<ClusterMemberId>) -> Vec<(ClusterMemberId, u64)> {
         let others = || self.table.members().keys().copied().filter(|id| Some(*id) != me);
         let before = self.rank(me);
         if !others().any(|id| self.lease_monitor.silent_behind(id, before).is_some()) {
@@ -303,29 +303,32 @@ impl CoordinatorState {
 
     /// The number of live members with a lower id than `me`. They act first when one member must act for all. For a
     /// process that has not joined, that is all live members.
-    pub(super) fn rank(&self, me: Option<MemberId>) -> usize {
+    pub(super) fn rank(&self, me: Option<ClusterMemberId>) -> usize {
         let comes_before =
-            |id: MemberId| me.is_none_or(|me| id < me) && self.lease_monitor.silent(id).is_none();
+            |id: ClusterMemberId| me.is_none_or(|me| id < me) && self.lease_monitor.silent(id).is_none();
         self.table.members().keys().filter(|id| comes_before(**id)).count()
     }
 
     /// Members with which this one cannot share a cluster. For each, how this one's membership ends if the other is
     /// alive.
-    pub(super) fn incompatible_members(&self, me: Option<MemberId>) -> Vec<(MemberId, MembershipEnd)> {
+    pub(super) fn incompatible_members(
+        &self,
+        me: Option<ClusterMemberId>,
+    ) -> Vec<(ClusterMemberId, ClusterMembershipEnd)> {
         let ours = &self.info;
-        let conflict_with = |theirs: &MemberInfo| {
+        let conflict_with = |theirs: &ClusterMemberInfo| {
             if theirs.name == ours.name {
-                Some(MembershipEnd::NameInUse { name: ours.name.clone() })
+                Some(ClusterMembershipEnd::NameInUse { name: ours.name.clone() })
             } else if theirs.settings_digest != ours.settings_digest {
                 let name = ours.name.clone();
                 let other = theirs.name.clone();
-                Some(MembershipEnd::SettingsDiffer { name, other, theirs: theirs.settings_digest })
+                Some(ClusterMembershipEnd::SettingsDiffer { name, other, theirs: theirs.settings_digest })
             } else if theirs.wire_versions.0 > ours.wire_versions.1
                 || ours.wire_versions.0 > theirs.wire_versions.1
             {
                 let name = ours.name.clone();
                 let other = theirs.name.clone();
-                Some(MembershipEnd::WireDiffers {
+                Some(ClusterMembershipEnd::WireDiffers {
                     name,
                     ours: ours.wire_versions,
                     other,

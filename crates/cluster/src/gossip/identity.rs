@@ -6,13 +6,13 @@ use bytes::{Buf, BufMut};
 use core::cmp::Ordering;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use foca::{Header, Member, Message, State};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// A member as gossip knows it. The cluster need not be named: a datagram of another cluster cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct GossipIdentity {
     /// The id of the member's incarnation.
-    pub(super) member: MemberId,
+    pub(super) member: ClusterMemberId,
     /// The address at which it receives datagrams.
     pub(super) address: SocketAddr,
     /// Grows by one each time that the member was declared dead while it was alive.
@@ -21,7 +21,7 @@ pub(super) struct GossipIdentity {
 
 impl GossipIdentity {
     /// The IPv6 scope is removed. It means nothing on another machine, and one address would look like two.
-    pub(super) fn new(member: MemberId, address: SocketAddr) -> Self {
+    pub(super) fn new(member: ClusterMemberId, address: SocketAddr) -> Self {
         Self { member, address: SocketAddr::new(address.ip(), address.port()), generation: 0 }
     }
 }
@@ -141,7 +141,7 @@ pub(super) fn write_identity(identity: &GossipIdentity, out: &mut Vec<u8>) {
 
 pub(super) fn read_identity(buf: &mut impl Buf) -> Result<GossipIdentity, GossipCodecError> {
     let malformed = |_| GossipCodecError::Malformed;
-    let member = MemberId(buf.try_get_u64().map_err(malformed)?);
+    let member = ClusterMemberId(buf.try_get_u64().map_err(malformed)?);
     let generation = buf.try_get_u32().map_err(malformed)?;
     let ip = match byte(buf)? {
         4 => IpAddr::V4(Ipv4Addr::from_bits(buf.try_get_u32().map_err(malformed)?)),
@@ -236,7 +236,7 @@ mod tests {
     use foca::{Codec as _, Identity as _};
 
     fn identity(member: u64, address: &str) -> GossipIdentity {
-        GossipIdentity::new(MemberId(member), address.parse().unwrap())
+        GossipIdentity::new(ClusterMemberId(member), address.parse().unwrap())
     }
 
     /// A message of each kind. Some of them name another member.

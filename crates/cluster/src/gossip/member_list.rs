@@ -11,12 +11,12 @@ const VERSION: u8 = 1;
 
 /// A member's whole list of members.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct MemberList {
+pub(super) struct ClusterMemberList {
     pub(super) wants_response: bool,
     pub(super) members: Vec<Member<GossipIdentity>>,
 }
 
-impl MemberList {
+impl ClusterMemberList {
     pub(super) fn read(bytes: &[u8]) -> Result<Self, GossipError> {
         let [version, wants_response, rest @ ..] = bytes else { return Err(GossipError::Malformed) };
         if *version != VERSION {
@@ -39,7 +39,7 @@ impl MemberList {
     }
 }
 
-/// Writes the message that [`MemberList::read`] reads, with at most as many members as that accepts.
+/// Writes the message that [`ClusterMemberList::read`] reads, with at most as many members as that accepts.
 pub(super) fn write<'a>(
     wants_response: bool,
     members: impl Iterator<Item = &'a Member<GossipIdentity>>,

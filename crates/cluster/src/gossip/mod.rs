@@ -26,7 +26,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use foca::{Foca, NoCustomBroadcast, State};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{MemberId, RoutingTable};
+use stentor_engine::{ClusterMemberId, RoutingTable};
 
 use crate::limits::{
     GOSSIP_ANNOUNCE_ALONE_INTERVAL, GOSSIP_ANNOUNCE_MISSING_INTERVAL, GOSSIP_ANNOUNCE_MISSING_MAX,
@@ -35,7 +35,7 @@ use crate::limits::{
 use crate::{GossipHint, PeerMessage};
 use foca_runtime::{FocaTimers, config};
 use identity::{GossipCodec, GossipIdentity, read_identity};
-use member_list::MemberList;
+use member_list::ClusterMemberList;
 use replay::ReplayFilter;
 pub use seal::{GossipCipher, GossipKeys};
 
@@ -46,7 +46,7 @@ const PREFIX_BYTES: usize = 16;
 #[derive(Debug)]
 pub struct GossipConfig {
     /// The member's id. Each incarnation has its own [`Gossip`].
-    pub member: MemberId,
+    pub member: ClusterMemberId,
     /// The address at which it receives datagrams.
     pub address: SocketAddr,
     /// The cluster's id.
@@ -67,7 +67,7 @@ pub enum GossipOutput {
     },
     /// Send a message to a member, over the link. Without a link it is dropped, because another message follows in
     /// seconds.
-    SendOnLink(MemberId, PeerMessage),
+    SendOnLink(ClusterMemberId, PeerMessage),
     /// Gossip has observed a change.
     Event(GossipEvent),
 }
@@ -76,15 +76,15 @@ pub enum GossipOutput {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GossipEvent {
     /// The member is alive. Before, it was unknown, dead or suspected.
-    Up(MemberId),
+    Up(ClusterMemberId),
     /// The member did not respond. It counts as dead if nobody receives a sign of it for three seconds.
-    Suspected(MemberId),
+    Suspected(ClusterMemberId),
     /// The member is dead, or has left.
-    Down(MemberId),
+    Down(ClusterMemberId),
     /// The member has a later version of the table than this one. Repeated for each datagram that shows it.
     NewerTable {
         /// The member.
-        member: MemberId,
+        member: ClusterMemberId,
         /// Its version of the table.
         version: u64,
     },
@@ -132,11 +132,11 @@ pub struct Gossip {
     number: u64,
     version: u64,
     /// The other members of the table, with their addresses for gossip.
-    known: BTreeMap<MemberId, SocketAddr>,
+    known: BTreeMap<ClusterMemberId, SocketAddr>,
     /// The highest member id in the table. A member with a lower id that is not in the table has left.
-    highest: MemberId,
+    highest: ClusterMemberId,
     /// The members that were reported as alive, and whether each is suspected.
-    view: BTreeMap<MemberId, bool>,
+    view: BTreeMap<ClusterMemberId, bool>,
     announce_at: Duration,
     sync_at: Duration,
     rejections: BTreeMap<GossipError, u64>,
@@ -174,7 +174,7 @@ impl Gossip {
             number: u64::try_from(now.as_micros()).unwrap_or(0),
             version: 0,
             known: BTreeMap::new(),
-            highest: MemberId(0),
+            highest: ClusterMemberId(0),
             view: BTreeMap::new(),
             announce_at: now,
             sync_at: now + phase,
@@ -188,7 +188,7 @@ impl Gossip {
         self.version = table.version();
         let others = table.members().iter().filter(|(id, _)| **id != ours);
         self.known = others.map(|(id, member)| (*id, member.info.gossip)).collect();
-        self.highest = table.members().keys().next_back().copied().unwrap_or(MemberId(0));
+        self.highest = table.members().keys().next_back().copied().unwrap_or(ClusterMemberId(0));
         let known = &self.known;
         let highest = self.highest;
         self.replay.retain(|sender| known.contains_key(&sender) || sender > highest);
@@ -213,7 +213,7 @@ impl Gossip {
     }
 
     /// The members that seem to be alive, including suspected ones.
-    pub fn alive(&self) -> impl Iterator<Item = MemberId> + '_ {
+    pub fn alive(&self) -> impl Iterator<Item = ClusterMemberId> + '_ {
         self.view.keys().copied()
     }
 
@@ -251,11 +251,11 @@ impl Gossip {
     pub fn handle_membership(
         &mut self,
         now: Duration,
-        from: MemberId,
+        from: ClusterMemberId,
         bytes: &[u8],
         out: &mut Vec<GossipOutput>,
     ) {
-        let result = MemberList::read(bytes).and_then(|member_list| {
+        let result = ClusterMemberList::read(bytes).and_then(|member_list| {
             if member_list.wants_response {
                 out.push(GossipOutput::SendOnLink(from, self.membership_message(false)));
             }
@@ -297,7 +297,7 @@ impl Gossip {
 
     /// Member ids only grow. If this member has the older table, it takes the sender for one that has left. The next
     /// renewal of the lease shows the newer table, which corrects that.
-    fn has_left(&self, member: MemberId) -> bool {
+    fn has_left(&self, member: ClusterMemberId) -> bool {
         let ours = self.foca.identity().member;
         member < self.highest && member != ours && !self.known.contains_key(&member)
     }
@@ -319,7 +319,7 @@ impl Gossip {
         self.announce_at = now + wait;
     }
 
-    fn random_alive_member(&mut self) -> Option<MemberId> {
+    fn random_alive_member(&mut self) -> Option<ClusterMemberId> {
         let chosen = (self.rng.next_u32() as usize).checked_rem(self.view.len())?;
         self.view.keys().nth(chosen).copied()
     }

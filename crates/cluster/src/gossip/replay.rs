@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 use super::GossipError;
 use crate::limits::GOSSIP_SENDERS_MAX;
@@ -13,7 +13,7 @@ const WINDOW_SIZE: u64 = 128;
 /// The accepted numbers of each sender.
 #[derive(Debug, Default)]
 pub(super) struct ReplayFilter {
-    senders: BTreeMap<MemberId, ReplayWindow>,
+    senders: BTreeMap<ClusterMemberId, ReplayWindow>,
 }
 
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl ReplayFilter {
     /// # Errors
     /// The number was accepted before, or is so old that this is unknown. Or there are more senders than any cluster
     /// has.
-    pub(super) fn accept(&mut self, sender: MemberId, number: u64) -> Result<(), GossipError> {
+    pub(super) fn accept(&mut self, sender: ClusterMemberId, number: u64) -> Result<(), GossipError> {
         let count = self.senders.len();
         let Some(window) = self.senders.get_mut(&sender) else {
             if count >= GOSSIP_SENDERS_MAX {
@@ -52,7 +52,7 @@ impl ReplayFilter {
     }
 
     /// Forgets all senders except those for which `keep` returns true.
-    pub(super) fn retain(&mut self, keep: impl Fn(MemberId) -> bool) {
+    pub(super) fn retain(&mut self, keep: impl Fn(ClusterMemberId) -> bool) {
         self.senders.retain(|sender, _| keep(*sender));
     }
 }
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn each_number_is_accepted_once() {
         let mut replay = ReplayFilter::default();
-        let a = MemberId(1);
+        let a = ClusterMemberId(1);
         for number in [10, 12, 11, 200, 73, 199] {
             assert_eq!(replay.accept(a, number), Ok(()), "{number}");
             assert_eq!(replay.accept(a, number), Err(GossipError::Replayed), "{number}");
@@ -77,17 +77,17 @@ mod tests {
         assert_eq!(replay.accept(a, u64::MAX), Err(GossipError::Replayed));
         assert_eq!(replay.accept(a, u64::MAX - 127), Ok(()));
         assert_eq!(replay.accept(a, u64::MAX - 128), Err(GossipError::Replayed));
-        assert_eq!(replay.accept(MemberId(2), 10), Ok(()), "each sender has its own");
+        assert_eq!(replay.accept(ClusterMemberId(2), 10), Ok(()), "each sender has its own");
     }
 
     #[test]
     fn number_of_senders_is_limited() {
         let mut replay = ReplayFilter::default();
         for sender in 0..GOSSIP_SENDERS_MAX as u64 {
-            assert_eq!(replay.accept(MemberId(sender), 1), Ok(()));
+            assert_eq!(replay.accept(ClusterMemberId(sender), 1), Ok(()));
         }
-        assert_eq!(replay.accept(MemberId(u64::MAX), 1), Err(GossipError::UnknownSender));
+        assert_eq!(replay.accept(ClusterMemberId(u64::MAX), 1), Err(GossipError::UnknownSender));
         replay.retain(|sender| sender.0 != 0);
-        assert_eq!(replay.accept(MemberId(u64::MAX), 1), Ok(()));
+        assert_eq!(replay.accept(ClusterMemberId(u64::MAX), 1), Ok(()));
     }
 }

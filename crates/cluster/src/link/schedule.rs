@@ -2,7 +2,7 @@
 //! wake-up serves them all.
 
 use crate::limits::{ACK_DELAY_MS, HEARTBEAT_INTERVAL_MS};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// The milliseconds between the schedules of members with consecutive ids. Members on one machine share its clock, and
 /// should not all write at once.
@@ -14,7 +14,7 @@ pub(super) struct StatusSchedule {
 }
 
 impl StatusSchedule {
-    pub(super) fn new(me: MemberId) -> Self {
+    pub(super) fn new(me: ClusterMemberId) -> Self {
         Self { phase: me.0.wrapping_mul(STAGGER_MS) % HEARTBEAT_INTERVAL_MS }
     }
 
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn statuses_of_all_links_fall_together_and_are_not_late() {
-        let schedule = StatusSchedule::new(MemberId(5));
+        let schedule = StatusSchedule::new(ClusterMemberId(5));
         let first = schedule.heartbeat_at(0);
         for time in 0..3 * HEARTBEAT_INTERVAL_MS {
             let [ack, heartbeat] = [schedule.ack_at(time), schedule.heartbeat_at(time)];

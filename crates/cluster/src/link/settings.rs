@@ -1,7 +1,7 @@
 //! The two ends of a link, and its limits.
 
 use crate::limits::{CREDIT_BYTES, CREDIT_EVENTS, LINK_BYTES_MAX, LINK_EVENTS_MAX};
-use stentor_engine::{InjectedBugs, MemberId};
+use stentor_engine::{ClusterMemberId, InjectedBugs};
 
 /// The two ends of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -9,11 +9,11 @@ pub struct LinkSettings {
     /// A number that all members of the cluster have, and no others.
     pub cluster: u64,
     /// This member.
-    pub me: MemberId,
+    pub me: ClusterMemberId,
     /// Its name, for the peer's log.
     pub name: Box<str>,
     /// The other member.
-    pub peer: MemberId,
+    pub peer: ClusterMemberId,
 }
 
 /// The limits of one end, and the credit of its peer. [`crate::limits`] has the reasons.

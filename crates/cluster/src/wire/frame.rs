@@ -14,7 +14,7 @@ pub enum WireVersion {
 }
 
 impl WireVersion {
-    /// The lowest and highest version of this program, as in [`stentor_engine::MemberInfo::wire_versions`].
+    /// The lowest and highest version of this program, as in [`stentor_engine::ClusterMemberInfo::wire_versions`].
     pub const RANGE: (u16, u16) = (2, 3);
 
     /// The highest version that both this program and a member with this range have. `None` if they have none in

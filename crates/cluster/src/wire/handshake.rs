@@ -3,7 +3,7 @@
 use super::{EncodedFrame, Frame, WireError, WireVersion, v2};
 use crate::limits::HELLO_BYTES_MAX;
 use bytes::BytesMut;
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// How many numbered frames an end has received from its peer since the link began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,9 +22,9 @@ pub struct LinkHello {
     /// A number that all members of the cluster have, and no others.
     pub cluster: u64,
     /// The sender.
-    pub from: MemberId,
+    pub from: ClusterMemberId,
     /// The receiver that the sender expects: this incarnation, and no other.
-    pub to: MemberId,
+    pub to: ClusterMemberId,
     /// The sender's name in its configuration, for logs.
     pub name: Box<str>,
     /// How many frames the sender has received. The peer continues with the next one.
@@ -39,7 +39,7 @@ pub enum HandshakeError {
     OtherCluster,
     /// It is not the expected member, or not the expected incarnation.
     #[error("it is now the cluster member with id {}", .0.0)]
-    OtherMember(MemberId),
+    OtherMember(ClusterMemberId),
     /// It does not find the other member in its table. It may have to fetch a newer one first.
     #[error("it does not know this cluster member")]
     UnknownMember,

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use stentor_cluster::limits::HELD_EVENTS_MAX;
 use stentor_cluster::{RouteDecision, SlotRouter};
 use stentor_engine::{
-    EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, MemberId, MemberInfo, RequestId, RoutingTable,
-    RoutingTableChange, SessionKey,
+    ClusterMemberId, ClusterMemberInfo, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, RequestId,
+    RoutingTable, RoutingTableChange, SessionKey,
 };
 use stentor_xmpp::{BareJid, Stanza};
 
-const ME: MemberId = MemberId(1);
-const OTHER: MemberId = MemberId(2);
+const ME: ClusterMemberId = ClusterMemberId(1);
+const OTHER: ClusterMemberId = ClusterMemberId(2);
 
 fn key() -> EntityKey {
     EntityKey::User(BareJid::parse("romeo@example.org").expect("an address"))
@@ -30,7 +30,7 @@ fn numbers(events: &[(EntityKey, EntityEvent)]) -> Vec<u64> {
 }
 
 /// The next version of the table, in which this member owns the slot of [`key`].
-fn next(table: &RoutingTable, member: MemberId) -> Arc<RoutingTable> {
+fn next(table: &RoutingTable, member: ClusterMemberId) -> Arc<RoutingTable> {
     let mut table = table.clone();
     let change = RoutingTableChange {
         base_version: table.version(),
@@ -46,7 +46,7 @@ fn initial_table() -> Arc<RoutingTable> {
     for id in [ME, OTHER] {
         let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
         let name = id.0.to_string().into();
-        let info = MemberInfo {
+        let info = ClusterMemberInfo {
             name,
             link: address,
             gossip: address,

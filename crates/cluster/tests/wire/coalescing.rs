@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use stentor_cluster::wire::{EventSource, FanoutCoalescer, FramePayload};
-use stentor_engine::{EntityEvent, EntityKey, Epoch, LogId, MemberId, SessionKey, Slot, ToSession};
+use stentor_engine::{ClusterMemberId, EntityEvent, EntityKey, Epoch, LogId, SessionKey, Slot, ToSession};
 use stentor_xmpp::{Jid, Stanza};
 
 fn relay(stanza: &Stanza, to: &str, source: EventSource) -> FramePayload {
@@ -16,7 +16,7 @@ fn relay(stanza: &Stanza, to: &str, source: EventSource) -> FramePayload {
 fn outbound(stanza: &Bytes, serial: u64) -> FramePayload {
     FramePayload::Session {
         source: (Slot::new(1).unwrap(), Epoch(1)),
-        session: SessionKey { member: MemberId(2), arbiter: 0, serial },
+        session: SessionKey { member: ClusterMemberId(2), arbiter: 0, serial },
         message: ToSession::Outbound {
             attachment: serial + 10,
             stanza: stanza.clone(),

@@ -10,9 +10,9 @@ use stentor_cluster::wire::{
     WireVersion, encode,
 };
 use stentor_engine::{
-    CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
-    ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
-    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
+    ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, RequestId,
+    ResourceSnapshot, ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
     StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
@@ -21,7 +21,7 @@ use stentor_xmpp::{
 
 const V2: &str = include_str!("golden_v2.txt");
 
-const SESSION: SessionKey = SessionKey { member: MemberId(258), arbiter: 3, serial: 70_000 };
+const SESSION: SessionKey = SessionKey { member: ClusterMemberId(258), arbiter: 3, serial: 70_000 };
 
 fn juliet() -> EntityKey {
     EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap())
@@ -259,8 +259,8 @@ fn greetings() -> Vec<(&'static str, Bytes)> {
     let hello = LinkHello {
         wire: (1, 2),
         cluster: 0x0123_4567_89ab_cdef,
-        from: MemberId(1),
-        to: MemberId(2),
+        from: ClusterMemberId(1),
+        to: ClusterMemberId(2),
         name: "verona".into(),
         received: ReceivedCounts { events: 1_000, responses: 20 },
     };
@@ -268,7 +268,7 @@ fn greetings() -> Vec<(&'static str, Bytes)> {
     vec![
         ("hello", hello.encode().unwrap().bytes().clone()),
         ("refused: other cluster", refused(HandshakeError::OtherCluster)),
-        ("refused: other member", refused(HandshakeError::OtherMember(MemberId(3)))),
+        ("refused: other member", refused(HandshakeError::OtherMember(ClusterMemberId(3)))),
         ("refused: unknown member", refused(HandshakeError::UnknownMember)),
         ("refused: no version", refused(HandshakeError::NoVersion((1, 2)))),
         ("refused: other history", refused(HandshakeError::OtherHistory)),

@@ -7,8 +7,8 @@ use proptest::test_runner::RngSeed;
 use stentor_cluster::limits::{FANOUT_TARGETS_MAX, FRAME_BYTES_MAX, HELLO_BYTES_MAX, LIST_ITEMS_MAX};
 use stentor_cluster::wire::{Frame, FrameClass, FramePayload, LinkHello, WireError, WireVersion, encode};
 use stentor_engine::{
-    Epoch, MemberId, ResourceSnapshot, ResumedStream, SessionKey, Slot, StreamId, StreamManagementSnapshot,
-    ToSession,
+    ClusterMemberId, Epoch, ResourceSnapshot, ResumedStream, SessionKey, Slot, StreamId,
+    StreamManagementSnapshot, ToSession,
 };
 use stentor_xmpp::{FullJid, StanzaCounter};
 
@@ -99,7 +99,7 @@ fn body_under_another_kind_is_refused() {
 /// A session would treat such a stream as one without stream management, and keep nothing for it.
 #[test]
 fn resumed_stream_without_management_is_refused() {
-    let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 2 };
+    let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 2 };
     let resumed = |management| {
         let resumed = ResumedStream {
             attachment: 1,

@@ -7,7 +7,7 @@ use proptest::test_runner::RngSeed;
 use stentor_cluster::wire::{
     EventSource, Frame, FramePayload, LinkHello, ReceivedCounts, WireError, WireVersion, encode,
 };
-use stentor_engine::{EntityEvent, EntityKey, Epoch, FromSession, MemberId, SessionKey, StreamEnd};
+use stentor_engine::{ClusterMemberId, EntityEvent, EntityKey, Epoch, FromSession, SessionKey, StreamEnd};
 use stentor_xmpp::BareJid;
 
 proptest! {
@@ -52,7 +52,7 @@ fn failed_stream_never_arrives_as_closed() {
             target: EntityKey::User(BareJid::parse("juliet@capulet.example").unwrap()),
             epoch: Epoch(1),
             event: EntityEvent::Session(
-                SessionKey { member: MemberId(1), arbiter: 0, serial: 1 },
+                SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 },
                 FromSession::Detached { attachment: 1, end },
             ),
         };
@@ -82,8 +82,8 @@ fn greeting_is_read_byte_by_byte() {
     let hello = LinkHello {
         wire: WireVersion::RANGE,
         cluster: 7,
-        from: MemberId(1),
-        to: MemberId(2),
+        from: ClusterMemberId(1),
+        to: ClusterMemberId(2),
         name: "verona".into(),
         received: ReceivedCounts { events: 3, responses: 4 },
     };

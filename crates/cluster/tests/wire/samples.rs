@@ -10,9 +10,9 @@ use std::sync::Arc;
 use stentor_cluster::PeerMessage;
 use stentor_cluster::wire::{EventSource, FramePayload, OutboundFanout, RelayFanout};
 use stentor_engine::{
-    CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation, ForwardId,
-    ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId, OutboundCopy, RequestId, ResourceSnapshot,
-    ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
+    ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
+    ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, RequestId,
+    ResourceSnapshot, ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
     StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
 use stentor_xmpp::{
@@ -58,7 +58,7 @@ fn bytes() -> impl Strategy<Value = Bytes> {
 
 fn session() -> impl Strategy<Value = SessionKey> {
     (any::<u64>(), any::<u16>(), any::<u64>()).prop_map(|(member, arbiter, serial)| SessionKey {
-        member: MemberId(member),
+        member: ClusterMemberId(member),
         arbiter,
         serial,
     })

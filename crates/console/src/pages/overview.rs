@@ -4,7 +4,9 @@
 use actix_web::rt::time::timeout;
 use askama::Template;
 use stentor_admin::monitor::{AlertSubject, is_crash_alert};
-use stentor_admin::operations::overview::{self, HistoryPoint, MemberOverview, MemberState, ServerOverview};
+use stentor_admin::operations::overview::{
+    self, ClusterMemberOverview, ClusterMemberState, HistoryPoint, ServerOverview,
+};
 use stentor_admin::operations::{announce, cluster, invitations, trace};
 use stentor_admin::{Operation, OperationResult};
 
@@ -31,7 +33,7 @@ const RECENT_STEPS: usize = 3;
 struct LiveOverview {
     is_cluster: bool,
     concerns: Vec<NoticeBox>,
-    members: Vec<MemberCard>,
+    members: Vec<ClusterMemberCard>,
     charts: [OverviewChart; 4],
     /// The time that the charts show.
     span: String,
@@ -40,7 +42,7 @@ struct LiveOverview {
     warnings: Option<TableCard>,
 }
 
-struct MemberCard {
+struct ClusterMemberCard {
     name: String,
     colour: usize,
     state: TableCell,
@@ -72,7 +74,7 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let ServerOverview { answered_by, members, history, step_seconds, .. } = &overview;
     let steps = history.len().saturating_sub(1).max(STEPS_MIN);
     let seconds = steps as u64 * step_seconds;
-    let share = |member: &MemberOverview, history_point: &HistoryPoint| {
+    let share = |member: &ClusterMemberOverview, history_point: &HistoryPoint| {
         *history_point.slots.get(&member.name).unwrap_or(&0) as f64 / SLOTS
     };
     let shares = members
@@ -126,11 +128,16 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     Ok(page)
 }
 
-fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, band: String) -> MemberCard {
+fn member_card(
+    request: &ConsoleRequest,
+    index: usize,
+    member: &ClusterMemberOverview,
+    band: String,
+) -> ClusterMemberCard {
     let tone = match member.state {
-        MemberState::Serving => StatusTone::Good,
-        MemberState::Joining | MemberState::Draining => StatusTone::Warn,
-        MemberState::Unreachable | MemberState::Gone => StatusTone::Bad,
+        ClusterMemberState::Serving => StatusTone::Good,
+        ClusterMemberState::Joining | ClusterMemberState::Draining => StatusTone::Warn,
+        ClusterMemberState::Unreachable | ClusterMemberState::Gone => StatusTone::Bad,
     };
     let note = match (member.gone_seconds, member.uptime_seconds.zip(member.version.as_ref())) {
         (Some(seconds), _) if member.has_crashed => format!("Crashed {}", ago(seconds)),
@@ -143,11 +150,11 @@ fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, 
     } else {
         (member.state_name(), None)
     };
-    MemberCard {
+    ClusterMemberCard {
         name: member.name.clone(),
         colour: index % COLOURS,
         state: TableCell::badge(capital(state), tone),
-        is_gone: member.state == MemberState::Gone,
+        is_gone: member.state == ClusterMemberState::Gone,
         sessions: member.sessions.map_or("–".to_owned(), number),
         slots: member.slots,
         percent: (member.slots as f64 / SLOTS * 100.0).round(),
@@ -161,21 +168,21 @@ fn member_card(request: &ConsoleRequest, index: usize, member: &MemberOverview, 
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
     let mut notices: Vec<NoticeBox> = Vec::new();
-    for MemberOverview { name, state, has_crashed, is_stalled, concerns, .. } in &overview.members {
+    for ClusterMemberOverview { name, state, has_crashed, is_stalled, concerns, .. } in &overview.members {
         notices.extend(match state {
             // A stall is among the member's alerts.
-            MemberState::Unreachable if !is_stalled => Some(notice(
+            ClusterMemberState::Unreachable if !is_stalled => Some(notice(
                 StatusTone::Bad,
                 format!("{name} is not responding."),
                 "If its lease expires, the other cluster members take over its slots.",
             )),
-            MemberState::Gone if *has_crashed => Some(notice(
+            ClusterMemberState::Gone if *has_crashed => Some(notice(
                 StatusTone::Bad,
                 format!("{name} has crashed."),
                 "It ended without being stopped, or was cut off from the database. The other cluster members have \
                  taken over its slots. Start it again, or dismiss it if it will not return.",
             )),
-            MemberState::Gone => Some(notice(
+            ClusterMemberState::Gone => Some(notice(
                 StatusTone::Warn,
                 format!("{name} has left."),
                 "The other cluster members have taken over its slots.",

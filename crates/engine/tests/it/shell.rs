@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use stentor_engine::{
-    Collection, CommandReply, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession, MemberId, Now,
-    OutgoingEffect, QueryResult, RequestId, RetireReason, SessionKey, Shell, ShellOutput, StoreQuery,
+    ClusterMemberId, Collection, CommandReply, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession,
+    Now, OutgoingEffect, QueryResult, RequestId, RetireReason, SessionKey, Shell, ShellOutput, StoreQuery,
     StoreWrite, ToSession,
 };
 use stentor_xmpp::{BareJid, StreamCondition};
@@ -79,7 +79,7 @@ fn shell(outputs: &mut Vec<ShellOutput>) -> Shell<ScriptedEntity> {
 }
 
 fn session(serial: u64) -> SessionKey {
-    SessionKey { member: MemberId(1), arbiter: 0, serial }
+    SessionKey { member: ClusterMemberId(1), arbiter: 0, serial }
 }
 
 fn session_messages(outputs: &[ShellOutput]) -> Vec<(u64, bool)> {

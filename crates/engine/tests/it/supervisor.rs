@@ -4,9 +4,9 @@ use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::limits::PANICS_MAX;
 use stentor_engine::{
-    Collection, CommitError, Effects, Entity, EntityEvent, EntityFailure, EntityKey, EntitySupervisor, Epoch,
-    FromSession, MailboxGate, MemberId, Now, OutgoingEffect, QueryResult, RetireReason, SessionKey,
-    ShellOutput, StoreQuery, SupervisorAction, SupervisorMessage, ToSession,
+    ClusterMemberId, Collection, CommitError, Effects, Entity, EntityEvent, EntityFailure, EntityKey,
+    EntitySupervisor, Epoch, FromSession, MailboxGate, Now, OutgoingEffect, QueryResult, RetireReason,
+    SessionKey, ShellOutput, StoreQuery, SupervisorAction, SupervisorMessage, ToSession,
 };
 use stentor_xmpp::BareJid;
 
@@ -42,7 +42,7 @@ impl Entity for PanickingEntity {
     }
 }
 
-const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 7 };
+const SESSION: SessionKey = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 7 };
 
 fn supervisor() -> EntitySupervisor<PanickingEntity> {
     let key = EntityKey::User(BareJid::parse("a@example.org").expect("an address"));

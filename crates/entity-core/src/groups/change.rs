@@ -1,6 +1,6 @@
 //! The request that changes a group, and its response.
 
-use super::MemberState;
+use super::GroupMemberState;
 use crate::protocol::InternalElement;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{CommandReply, EntityCommand};
@@ -87,8 +87,8 @@ pub struct NewGroupMember {
     /// The name under which the others see it.
     pub name: Option<String>,
     /// Its state until the account reports one, so that a dormant member never appears on a roster.
-    #[serde(default, skip_serializing_if = "MemberState::is_active")]
-    pub state: MemberState,
+    #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
+    pub state: GroupMemberState,
 }
 
 /// The response to a [`GroupChange`].

@@ -4,7 +4,7 @@
 //! is only in memory. After a crash, everybody affected by the unsettled changes gets the whole list again.
 
 use super::group::LoadedGroup;
-use super::records::{MemberRecord, MemberState, StoredGroup};
+use super::records::{GroupMemberRecord, GroupMemberState, StoredGroup};
 use crate::protocol::InternalElement;
 use crate::protocol::groups::{
     GroupMembership, GroupRoomUpdate, GroupRoomUpdateAck, GroupUpdate, GroupUpdateAck,
@@ -177,7 +177,13 @@ impl LoadedGroup {
     }
 
     /// Adds the other members to the update for this one.
-    fn add_contacts(&self, update: &mut GroupUpdate, level: FormatLevel, local: &str, member: &MemberRecord) {
+    fn add_contacts(
+        &self,
+        update: &mut GroupUpdate,
+        level: FormatLevel,
+        local: &str,
+        member: &GroupMemberRecord,
+    ) {
         let is_upgraded = level >= FormatLevel::NEWEST;
         let keeps_dormant = is_upgraded && self.stored.head.keeps_dormant_contacts();
         // A roster that was full may have room now.
@@ -217,7 +223,7 @@ impl LoadedGroup {
             |local: &&String| self.stored.member(local).is_some_and(|member| !member.is_imported);
         let is_deleted = |local: &&String| {
             context.level >= FormatLevel::NEWEST
-                && self.stored.member(local).is_some_and(|member| member.state == MemberState::Deleted)
+                && self.stored.member(local).is_some_and(|member| member.state == GroupMemberState::Deleted)
         };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),

@@ -3,7 +3,7 @@
 use super::change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
 use super::delivery::PendingUpdates;
 use super::records::{
-    GROUP_RECORDS, GroupImport, GroupRecord, MEMBERS, MemberRecord, MemberState, StoredGroup,
+    GROUP_RECORDS, GroupImport, GroupMemberRecord, GroupMemberState, GroupRecord, MEMBERS, StoredGroup,
 };
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
@@ -220,14 +220,14 @@ impl GroupDraft<'_> {
             let state = known.map_or(state, |member| member.state);
             stored.members.insert(
                 local.clone(),
-                MemberRecord {
+                GroupMemberRecord {
                     v: 1,
                     created,
                     name,
                     profile_name,
                     state,
                     is_imported,
-                    ..MemberRecord::default()
+                    ..GroupMemberRecord::default()
                 },
             );
             self.change_contact(&local, state.is_active());
@@ -244,7 +244,7 @@ impl GroupDraft<'_> {
     }
 
     /// Sets the state of a member.
-    pub(super) fn set_state(&mut self, local: &str, state: MemberState) {
+    pub(super) fn set_state(&mut self, local: &str, state: GroupMemberState) {
         let Some(member) = self.group.stored.members.get_mut(local) else { return };
         if member.state != state {
             let is_visible = member.state.is_active() || state.is_active();
@@ -318,7 +318,7 @@ impl GroupDraft<'_> {
         let Self { group, before, version, touched, changed_contacts, is_list_changed } = self;
         let count = |state| group.stored.members().filter(|(_, member)| member.state == state).count();
         let [active, disabled, deleted] =
-            [MemberState::Active, MemberState::Disabled, MemberState::Deleted].map(count);
+            [GroupMemberState::Active, GroupMemberState::Disabled, GroupMemberState::Deleted].map(count);
         let head = &mut group.stored.head;
         head.size = active + disabled + deleted;
         head.disabled = disabled;

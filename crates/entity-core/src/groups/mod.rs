@@ -15,8 +15,8 @@ pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, GroupFlags, NewGrou
 pub use entity::GroupService;
 pub use moves::{MoveStep, move_order};
 pub use records::{
-    ACCOUNT_RECORD, GROUP_RECORDS, GroupImport, GroupRecord, MemberRecord, MemberState, ROOM_RECORD,
-    RoomClaim, StoredGroup, account_created_at, account_query, is_room_free, restricting_groups,
+    ACCOUNT_RECORD, GROUP_RECORDS, GroupImport, GroupMemberRecord, GroupMemberState, GroupRecord,
+    ROOM_RECORD, RoomClaim, StoredGroup, account_created_at, account_query, is_room_free, restricting_groups,
     restriction_query, room_queries,
 };
 pub(crate) use records::{MEMBERS, PENDING_GROUPS};

@@ -56,10 +56,10 @@ pub struct GroupRecord {
     pub exists: bool,
     /// The number of members, in any state.
     pub size: usize,
-    /// The number of members that are [`MemberState::Disabled`].
+    /// The number of members that are [`GroupMemberState::Disabled`].
     #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) disabled: usize,
-    /// The number of members that are [`MemberState::Deleted`].
+    /// The number of members that are [`GroupMemberState::Deleted`].
     #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) deleted: usize,
     /// The import that has made it.
@@ -117,7 +117,7 @@ impl GroupRecord {
     }
 
     /// The last version that concerns a member's account.
-    pub(super) fn last_change_for(&self, member: &MemberRecord) -> u64 {
+    pub(super) fn last_change_for(&self, member: &GroupMemberRecord) -> u64 {
         let for_all = if member.state.is_active() { self.changed } else { self.dormant_changed };
         for_all.max(member.changed)
     }
@@ -129,7 +129,7 @@ impl GroupRecord {
 /// affiliation in the room, and moves with its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberState {
+pub enum GroupMemberState {
     /// The account is enabled.
     #[default]
     Active,
@@ -139,7 +139,7 @@ pub enum MemberState {
     Deleted,
 }
 
-impl MemberState {
+impl GroupMemberState {
     /// The state for an account that has this record, or none.
     pub fn of_account(disabled: Option<&DisabledRecord>) -> Self {
         match disabled {
@@ -157,7 +157,7 @@ impl MemberState {
 
 /// A member of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberRecord {
+pub struct GroupMemberRecord {
     pub(super) v: u8,
     /// When the account was created. A later account with the same name is no member.
     pub created: u64,
@@ -169,8 +169,8 @@ pub struct MemberRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) profile_name: Option<String>,
     /// The state that the account has last reported.
-    #[serde(default, skip_serializing_if = "MemberState::is_active")]
-    pub state: MemberState,
+    #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
+    pub state: GroupMemberState,
     /// The number of other members for whom its roster had no room.
     #[serde(default)]
     pub missing: usize,
@@ -185,7 +185,7 @@ pub struct MemberRecord {
     pub(super) changed: u64,
 }
 
-impl MemberRecord {
+impl GroupMemberRecord {
     /// The member with this localpart, as it joins another group.
     pub fn to_new_member(&self, local: &str) -> NewGroupMember {
         NewGroupMember {
@@ -203,7 +203,7 @@ pub struct StoredGroup {
     /// The default if there is no such group.
     pub head: GroupRecord,
     /// By localpart.
-    pub(super) members: BTreeMap<String, MemberRecord>,
+    pub(super) members: BTreeMap<String, GroupMemberRecord>,
 }
 
 impl StoredGroup {
@@ -239,7 +239,7 @@ impl StoredGroup {
     }
 
     /// The members in any state, by localpart.
-    pub fn members(&self) -> impl Iterator<Item = (&String, &MemberRecord)> {
+    pub fn members(&self) -> impl Iterator<Item = (&String, &GroupMemberRecord)> {
         self.members.iter().filter(|(_, member)| !member.has_left)
     }
 
@@ -249,18 +249,18 @@ impl StoredGroup {
     }
 
     /// The members that are not deleted, by localpart.
-    pub fn listed_members(&self) -> impl Iterator<Item = (&String, &MemberRecord)> {
-        self.members().filter(|(_, member)| member.state != MemberState::Deleted)
+    pub fn listed_members(&self) -> impl Iterator<Item = (&String, &GroupMemberRecord)> {
+        self.members().filter(|(_, member)| member.state != GroupMemberState::Deleted)
     }
 
     /// The member with this localpart, in any state.
-    pub fn member(&self, local: &str) -> Option<&MemberRecord> {
+    pub fn member(&self, local: &str) -> Option<&GroupMemberRecord> {
         self.members.get(local).filter(|member| !member.has_left)
     }
 
     /// The localparts of the accounts that are affected by unconfirmed changes.
     pub fn pending(&self) -> impl Iterator<Item = &String> {
-        let is_pending = |member: &MemberRecord| self.head.last_change_for(member) > self.head.settled;
+        let is_pending = |member: &GroupMemberRecord| self.head.last_change_for(member) > self.head.settled;
         self.members.iter().filter(move |(_, member)| is_pending(member)).map(|(local, _)| local)
     }
 }
@@ -327,7 +327,7 @@ impl NewGroupMember {
     pub fn from_account(local: &str, query_result: &[QueryResult]) -> Option<Self> {
         let [account @ .., QueryResult::Record(disabled)] = query_result else { return None };
         let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
-        let state = MemberState::of_account(disabled.as_ref());
+        let state = GroupMemberState::of_account(disabled.as_ref());
         Some(Self { local: local.to_owned(), created: account_created_at(account)?, name: None, state })
     }
 }

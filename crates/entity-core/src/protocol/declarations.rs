@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 as_json! { super::rooms::NS;
     RoomDeclaration = "declare" -> RoomDeclared, RoomDeclared = "declared",
-    DescribeMembers = "describe" -> MemberDescriptions, MemberDescriptions = "described",
+    DescribeRoomMembers = "describe" -> RoomMemberDescriptions, RoomMemberDescriptions = "described",
 }
 
 /// The state that a room is to have. The room is created if it does not exist, and applies all of it or nothing.
@@ -78,21 +78,21 @@ pub struct RoomDeclared {
 
 /// Asks for the state of these people in a room.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct DescribeMembers {
+pub struct DescribeRoomMembers {
     /// Their addresses.
     pub people: Vec<String>,
 }
 
-/// The response to [`DescribeMembers`].
+/// The response to [`DescribeRoomMembers`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct MemberDescriptions {
+pub struct RoomMemberDescriptions {
     /// In the order of the request.
-    pub all: Vec<MemberDescription>,
+    pub all: Vec<RoomMemberDescription>,
 }
 
 /// A person's state in a room.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct MemberDescription {
+pub struct RoomMemberDescription {
     /// The person's address.
     pub jid: String,
     /// The person's own affiliation.

@@ -1,6 +1,6 @@
 //! The messages between the groups of a host, its accounts and its rooms. Each is JSON in an internal element.
 
-use crate::groups::{GroupChange, GroupChangeOutcome, MemberState};
+use crate::groups::{GroupChange, GroupChangeOutcome, GroupMemberState};
 use serde::{Deserialize, Serialize};
 
 as_json! { "urn:stentor:groups:1";
@@ -64,8 +64,8 @@ pub struct GroupUpdateAck {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile_name: Option<String>,
     /// Whether the account is disabled or deleted.
-    #[serde(default, skip_serializing_if = "MemberState::is_active")]
-    pub state: MemberState,
+    #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
+    pub state: GroupMemberState,
 }
 
 /// Notifies a group's room of its name, and of some of its members.

@@ -19,11 +19,11 @@ const ENCRYPTED_BYTES_MAX: usize = 3_000;
 pub(super) struct PushImporter {
     /// The accounts that have a registration with a key.
     accounts_with_key: BTreeSet<String>,
-    members: Vec<RegisteredMember>,
+    members: Vec<RegisteredRoomMember>,
 }
 
 /// A person who has reserved a nickname in a room, and has not declined its messages during absence.
-struct RegisteredMember {
+struct RegisteredRoomMember {
     room: TransferOwner,
     jid: String,
     nick: String,
@@ -105,7 +105,7 @@ impl PushImporter {
         let Some(nick) = about.get("reserved_nickname").text() else { return };
         let choice = about.get("offline_delivery");
         if !matches!(choice, LuaValue::Boolean(false)) {
-            self.members.push(RegisteredMember {
+            self.members.push(RegisteredRoomMember {
                 room: room.clone(),
                 jid: jid.to_owned(),
                 nick: nick.to_owned(),
@@ -117,7 +117,7 @@ impl PushImporter {
     /// Adds the subscribers. Snikket's server reaches absent members by default, and then stores no choice. So those
     /// are subscribed too whose app depends on it, which its key shows.
     pub(super) fn finish(self, collector: &ImportCollector<'_>) -> Result {
-        for RegisteredMember { room, jid, nick, has_asked } in self.members {
+        for RegisteredRoomMember { room, jid, nick, has_asked } in self.members {
             if has_asked || self.accounts_with_key.contains(&jid) {
                 let nodes = vec!["urn:xmpp:mucsub:nodes:messages".to_owned()];
                 collector.add(&room, TransferRecord::RoomSubscriber { jid, nick, nodes })?;

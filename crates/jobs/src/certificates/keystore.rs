@@ -20,7 +20,7 @@ use super::record::KeystoreRecord;
 use super::secrets::KeystoreSecrets;
 use super::table::{KeystoreEntry, KeystoreTable, KeystoreUpdate, read_update};
 use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY};
-use crate::members::MemberAdminRequest;
+use crate::members::ClusterMemberAdminRequest;
 use crate::{ControlError, ControlResult};
 
 /// This member's copy of the stored certificates, and the way to change them.
@@ -239,7 +239,7 @@ impl Keystore {
     pub(super) async fn sync_members(&self) -> Vec<(Box<str>, Option<Vec<String>>)> {
         let responses = self
             .administration
-            .request_all_members(MemberAdminRequest::Certificates.encode())
+            .request_all_members(ClusterMemberAdminRequest::Certificates.encode())
             .await
             .into_iter();
         responses

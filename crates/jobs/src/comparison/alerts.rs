@@ -3,12 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ComparedMember;
+use super::ComparedClusterMember;
 use crate::health::{AlertSubject, HealthAlert, summarize_names};
 use crate::limits::{CLOCK_OFFSET_MAX, CLOCK_OFFSET_URGENT};
 
 /// One alert for each way in which settings divide the members.
-pub(super) fn settings_alerts(own: &ComparedMember, others: &[ComparedMember]) -> Vec<HealthAlert> {
+pub(super) fn settings_alerts(
+    own: &ComparedClusterMember,
+    others: &[ComparedClusterMember],
+) -> Vec<HealthAlert> {
     if others.iter().all(|other| other.digest == own.digest) {
         return Vec::new();
     }
@@ -37,7 +40,10 @@ pub(super) fn settings_alerts(own: &ComparedMember, others: &[ComparedMember]) -
 }
 
 /// The alert for members that use different folders of uploads.
-pub(super) fn upload_folder_alert(own: &ComparedMember, others: &[ComparedMember]) -> Option<HealthAlert> {
+pub(super) fn upload_folder_alert(
+    own: &ComparedClusterMember,
+    others: &[ComparedClusterMember],
+) -> Option<HealthAlert> {
     let mut by_folder: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
     let mut is_used = false;
     for member in others.iter().chain([own]) {
@@ -61,7 +67,10 @@ fn summarize(group: BTreeSet<&str>) -> String {
 }
 
 /// One alert for each offset from this member's clock that is too large.
-pub(super) fn clock_alerts(own: &ComparedMember, others: &[ComparedMember]) -> Vec<HealthAlert> {
+pub(super) fn clock_alerts(
+    own: &ComparedClusterMember,
+    others: &[ComparedClusterMember],
+) -> Vec<HealthAlert> {
     let mut by_offset: BTreeMap<_, Vec<String>> = BTreeMap::new();
     for other in others {
         let seconds = other.clock_offset.unsigned_abs().saturating_add(500) / 1_000;
@@ -101,9 +110,9 @@ mod tests {
 
     use super::*;
 
-    fn member(name: &str, settings: Value, clock_offset: i64) -> ComparedMember {
+    fn member(name: &str, settings: Value, clock_offset: i64) -> ComparedClusterMember {
         let settings: Arc<SharedSettings> = Arc::new(serde_json::from_value(settings).unwrap());
-        ComparedMember {
+        ComparedClusterMember {
             name: name.to_owned(),
             digest: settings.digest(),
             settings,

@@ -16,9 +16,9 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use stentor_config::{Config, SharedSettings};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 use stentor_runtime::RuntimeHandle;
-use stentor_runtime::cluster::{ClusterHandle, MemberStatus};
+use stentor_runtime::cluster::{ClusterHandle, ClusterMemberStatus};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -26,7 +26,7 @@ use tokio::time::timeout;
 use crate::JobContext;
 use crate::health::{HealthAlert, HealthCheck, HealthScope};
 use crate::limits::MEMBER_COMPARISON_INTERVAL;
-use crate::members::MemberAdminRequest;
+use crate::members::ClusterMemberAdminRequest;
 use upload_folder::UploadFolder;
 
 /// Reports the differences between members.
@@ -37,17 +37,17 @@ pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
 
 /// This member's knowledge of the settings and clocks of all members.
 #[derive(Default)]
-pub struct MemberComparison {
+pub struct ClusterSettingsComparison {
     state: Mutex<ComparisonState>,
     wakeup: Notify,
 }
 
 #[derive(Default)]
 struct ComparisonState {
-    own: ComparedMember,
+    own: ComparedClusterMember,
     /// This member's folder of uploads, if it uses one.
     uploads: Option<PathBuf>,
-    others: BTreeMap<u64, ComparedMember>,
+    others: BTreeMap<u64, ComparedClusterMember>,
     /// True if the other members were not told of this member's last configuration, or of a new difference, yet.
     has_changed: bool,
     /// True if another member has reported a change since the last round.
@@ -56,7 +56,7 @@ struct ComparisonState {
 
 /// The requests of one round.
 struct ComparisonRound {
-    members: Vec<MemberStatus>,
+    members: Vec<ClusterMemberStatus>,
     /// True if these are all other members.
     is_complete: bool,
     /// See [`ComparisonRequest::has_changed`].
@@ -68,7 +68,7 @@ impl ComparisonState {
     /// removal of a CA renews all connections, and the link delivers the request afterwards.
     fn begin_round(
         &mut self,
-        mut members: Vec<MemberStatus>,
+        mut members: Vec<ClusterMemberStatus>,
         turn: usize,
         do_all_agree: bool,
     ) -> ComparisonRound {
@@ -84,7 +84,7 @@ impl ComparisonState {
 }
 
 #[derive(Clone, Default)]
-struct ComparedMember {
+struct ComparedClusterMember {
     name: String,
     settings: Arc<SharedSettings>,
     /// The digest of `settings`.
@@ -115,14 +115,15 @@ pub(crate) struct ComparisonResponse {
     upload_folder: Option<UploadFolder>,
 }
 
-impl MemberComparison {
+impl ClusterSettingsComparison {
     /// Records the configuration in force, at the start and after each reload. It reads files.
     pub fn configure(&self, config: &Config) {
         let Some(cluster) = &config.cluster else { return };
         let settings = Arc::new(SharedSettings::new(config));
         let digest = settings.digest();
         let mut state = self.state.lock();
-        state.own = ComparedMember { name: cluster.name.clone(), settings, digest, ..state.own.clone() };
+        state.own =
+            ComparedClusterMember { name: cluster.name.clone(), settings, digest, ..state.own.clone() };
         state.uploads =
             (config.has_uploads() && config.s3.bucket.is_none()).then(|| config.web.uploads.clone());
         state.has_changed = true;
@@ -168,16 +169,17 @@ impl MemberComparison {
     }
 
     /// Updates the knowledge of a member. If it does not respond, the last knowledge stays.
-    async fn ask(&self, runtime_handle: &RuntimeHandle, member: &MemberStatus, has_changed: bool) {
+    async fn ask(&self, runtime_handle: &RuntimeHandle, member: &ClusterMemberStatus, has_changed: bool) {
         let mut known = {
             let state = self.state.lock();
-            let equal = || ComparedMember { name: member.name.to_string(), ..state.own.clone() };
+            let equal = || ComparedClusterMember { name: member.name.to_string(), ..state.own.clone() };
             state.others.get(&member.member).cloned().unwrap_or_else(equal)
         };
-        let request = MemberAdminRequest::Compare(ComparisonRequest { expected: known.digest, has_changed });
+        let request =
+            ClusterMemberAdminRequest::Compare(ComparisonRequest { expected: known.digest, has_changed });
         let sent = JobContext::now();
         let mut responses =
-            runtime_handle.request_each(vec![(MemberId(member.member), request.encode())]).await;
+            runtime_handle.request_each(vec![(ClusterMemberId(member.member), request.encode())]).await;
         let received = JobContext::now();
         let response = responses.pop().flatten().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let Some(ComparisonResponse { time, settings, upload_folder }) = response else { return };
@@ -224,14 +226,14 @@ fn clock_offset(previous: i64, sent: u64, theirs: u64, received: u64) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use stentor_runtime::cluster::MemberLiveness;
+    use stentor_runtime::cluster::ClusterMemberLiveness;
 
     use super::*;
 
     #[test]
     fn change_is_announced_to_a_member_that_reconnects() {
         let address = "127.0.0.1:1".parse().unwrap();
-        let member = MemberStatus {
+        let member = ClusterMemberStatus {
             member: 7,
             name: "b".into(),
             link: address,
@@ -240,7 +242,7 @@ mod tests {
             is_draining: false,
             slots: 1,
             is_linked: false,
-            liveness: MemberLiveness::Alive,
+            liveness: ClusterMemberLiveness::Alive,
             waiting_frames: 0,
             waiting_bytes: 0,
             held_frames: 0,

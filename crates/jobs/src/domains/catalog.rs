@@ -2,7 +2,7 @@
 
 use stentor_config::DEFAULT_PROFILE;
 use stentor_engine::{
-    DecodeError, EntityKey, LogId, LogRow, MemberId, QueryResult, StoreQuery, StoredRecord,
+    ClusterMemberId, DecodeError, EntityKey, LogId, LogRow, QueryResult, StoreQuery, StoredRecord,
 };
 use stentor_entity_core::catalog::{self, CatalogChange, DOMAINS, RULES, SALT};
 use stentor_entity_core::{DomainRecord, DomainState, DomainTable, HostRules, RemovalStep};
@@ -196,7 +196,7 @@ pub async fn last_removal(runtime_handle: &RuntimeHandle, domain: &str) -> Contr
 /// The store did not respond, or the record cannot be read.
 pub fn salt(store: &(impl SharedStore + ?Sized)) -> Result<u64, StoreError> {
     // Only a commit needs the lane of a member.
-    let reader = store.backend(LaneId { member: MemberId(0), lane: 0 })?.reader();
+    let reader = store.backend(LaneId { member: ClusterMemberId(0), lane: 0 })?.reader();
     match reader.query(&catalog::key(), &[salt_query()]).pop() {
         Some(QueryResult::Record(record)) => catalog::decode_salt(record.as_ref())
             .map_err(|error| StoreError::Engine(unreadable(SALT.1, error).message)),

@@ -10,11 +10,11 @@ use tokio::time::sleep;
 
 use super::CatalogSync;
 use super::catalog::read_domains;
-use super::members::MemberSyncState;
+use super::members::ClusterMemberSyncState;
 use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY, STORED_DOMAINS_MAX};
 use crate::{ControlError, ControlResult};
 
-type MemberSyncStates = Vec<(Box<str>, MemberSyncState)>;
+type ClusterMemberSyncStates = Vec<(Box<str>, ClusterMemberSyncState)>;
 
 /// Domains to be added.
 pub struct DomainAddition<'a> {
@@ -44,7 +44,7 @@ impl CatalogSync {
     pub(super) async fn open_added(
         &self,
         domains: &[String],
-        sync_states: &MemberSyncStates,
+        sync_states: &ClusterMemberSyncStates,
     ) -> ControlResult<()> {
         if let Some((name, profile)) =
             sync_states.iter().find_map(|(name, state)| Some((name, state.missing_profile.as_ref()?)))
@@ -127,7 +127,7 @@ impl CatalogSync {
         &self,
         domains: &[String],
         plan: impl Fn(&Hosts, Vec<DomainRecord>) -> ControlResult<Vec<DomainRecord>>,
-    ) -> ControlResult<MemberSyncStates> {
+    ) -> ControlResult<ClusterMemberSyncStates> {
         let guard = self.change_lock.lock().await;
         let begun = Instant::now();
         let unannounced = self.announce_guard();

@@ -4,25 +4,25 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use stentor_engine::MemberId;
-use stentor_runtime::cluster::{ClusterHandle, JoinedMember};
+use stentor_engine::ClusterMemberId;
+use stentor_runtime::cluster::{ClusterHandle, JoinedClusterMember};
 
 use super::CatalogSync;
 use crate::limits::{DOMAIN_CHANGE_TIMEOUT, DOMAIN_RETRY_DELAY};
-use crate::members::{MemberAdminRequest, request_from_all_members};
+use crate::members::{ClusterMemberAdminRequest, request_from_all_members};
 use crate::{ControlError, ControlResult};
 
 /// This process as a member of a cluster.
-pub struct LocalMembership {
-    id: MemberId,
+pub struct LocalClusterMember {
+    id: ClusterMemberId,
     pub(super) cluster: ClusterHandle,
     /// The digest of its settings in the routing table. It stays the same while members run.
     pub settings_digest: u64,
 }
 
-impl LocalMembership {
+impl LocalClusterMember {
     /// The member that has joined.
-    pub fn from_joined(joined: &JoinedMember) -> Self {
+    pub fn from_joined(joined: &JoinedClusterMember) -> Self {
         let settings_digest =
             joined.table().member(joined.member()).map_or(0, |member| member.info.settings_digest);
         Self { id: joined.member(), cluster: joined.handle(), settings_digest }
@@ -31,7 +31,7 @@ impl LocalMembership {
 
 /// The response of a member that has applied all changes of the catalog.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct MemberSyncState {
+pub(super) struct ClusterMemberSyncState {
     /// The digest of the hosts and profiles in its configuration.
     pub(super) digest: u64,
     /// A profile of stored domains that its configuration lacks.
@@ -43,7 +43,7 @@ pub(super) struct AnnounceGuard<'a>(Option<&'a CatalogSync>);
 
 impl AnnounceGuard<'_> {
     /// Notifies the other members now, by [`CatalogSync::sync_members`].
-    pub(super) async fn announce(mut self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
+    pub(super) async fn announce(mut self) -> ControlResult<Vec<(Box<str>, ClusterMemberSyncState)>> {
         let Some(catalog_sync) = self.0 else { return Ok(Vec::new()) };
         let sync_states = catalog_sync.sync_members().await?;
         self.0 = None;
@@ -71,7 +71,7 @@ impl CatalogSync {
         let Ok(known) = self.catch_up().await else { return Bytes::new() };
         let missing_profile =
             self.administration.hosts().domains.missing_profile().map(|(name, _)| name.to_owned());
-        serde_json::to_vec(&MemberSyncState { digest: known.digest, missing_profile })
+        serde_json::to_vec(&ClusterMemberSyncState { digest: known.digest, missing_profile })
             .unwrap_or_default()
             .into()
     }
@@ -84,16 +84,16 @@ impl CatalogSync {
     ///
     /// # Errors
     /// A member did not respond in time, and is still a member.
-    pub(super) async fn sync_members(&self) -> ControlResult<Vec<(Box<str>, MemberSyncState)>> {
+    pub(super) async fn sync_members(&self) -> ControlResult<Vec<(Box<str>, ClusterMemberSyncState)>> {
         let Some(membership) = &self.member else { return Ok(Vec::new()) };
         let times = (DOMAIN_RETRY_DELAY, DOMAIN_CHANGE_TIMEOUT);
         let administration = &self.administration;
-        let LocalMembership { id, cluster, .. } = membership;
+        let LocalClusterMember { id, cluster, .. } = membership;
         let responses = request_from_all_members(
             administration,
             cluster,
             |entry| entry.0 != id,
-            MemberAdminRequest::Domains,
+            ClusterMemberAdminRequest::Domains,
             |_| true,
             times,
         );

@@ -16,5 +16,5 @@ mod worker;
 pub use catalog::{CatalogChanges, last_removal, read_all, salt, state_name};
 pub(crate) use catalog::{page, read};
 pub use changes::DomainAddition;
-pub use members::LocalMembership;
+pub use members::LocalClusterMember;
 pub use sync::{CatalogSync, check_configuration};

@@ -9,7 +9,7 @@ use stentor_runtime::{KeyDeriver, RuntimeHandle};
 use tokio::sync::{Mutex, Notify, broadcast};
 
 use super::catalog::{self, CatalogChanges};
-use super::members::LocalMembership;
+use super::members::LocalClusterMember;
 use crate::ControlResult;
 use crate::certificates::CHANGED_NAMES_MAX;
 
@@ -20,7 +20,7 @@ const LOG_TARGET: &str = "stentor_jobs::domains::keeper";
 pub struct CatalogSync {
     pub(super) administration: RuntimeHandle,
     /// `None` for a single server.
-    pub(super) member: Option<LocalMembership>,
+    pub(super) member: Option<LocalClusterMember>,
     state: Mutex<CatalogSyncState>,
     /// Serialises the changes of one process, so that they do not conflict with each other.
     pub(super) change_lock: Mutex<()>,
@@ -51,7 +51,7 @@ impl CatalogSync {
     /// Creates the synchroniser for a runtime whose table has this catalog, and a configuration with this digest.
     pub fn new(
         runtime_handle: RuntimeHandle,
-        membership: Option<LocalMembership>,
+        membership: Option<LocalClusterMember>,
         catalog: CatalogChanges,
         digest: u64,
     ) -> Arc<Self> {

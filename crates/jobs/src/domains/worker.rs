@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use stentor_engine::{MemberId, RoutingTable};
+use stentor_engine::{ClusterMemberId, RoutingTable};
 use stentor_entity_core::{DomainState, catalog};
 use tokio::sync::watch;
 
@@ -21,7 +21,7 @@ struct DomainWorker<'a> {
     catalog_sync: &'a CatalogSync,
     tables: Option<watch::Receiver<Arc<RoutingTable>>>,
     /// The members at the beginning of the last round.
-    members: Option<MembershipSnapshot>,
+    members: Option<ClusterMembershipSnapshot>,
 }
 
 impl JobContext {
@@ -95,8 +95,8 @@ impl Job for DomainWorker<'_> {
 }
 
 /// The members, and the owner of the catalog's slot.
-type MembershipSnapshot = (Vec<MemberId>, Option<MemberId>);
+type ClusterMembershipSnapshot = (Vec<ClusterMemberId>, Option<ClusterMemberId>);
 
-fn membership_snapshot(table: &RoutingTable) -> MembershipSnapshot {
+fn membership_snapshot(table: &RoutingTable) -> ClusterMembershipSnapshot {
     (table.members().keys().copied().collect(), table.owner(catalog::key().slot()).member)
 }

@@ -26,7 +26,7 @@ pub struct LdapGroup {
 
 /// The direct members of a group.
 #[derive(Default)]
-struct DirectMembers<'a> {
+struct DirectGroupMembers<'a> {
     users: Vec<&'a str>,
     /// The normalised DNs of all other members.
     others: Vec<String>,
@@ -65,7 +65,7 @@ pub(super) async fn list(
     let mut groups = HashMap::new();
     while let Some((dn, entry)) = unread.pop() {
         let mut members =
-            DirectMembers { users: index.with_primary_group(schema, &entry), others: Vec::new() };
+            DirectGroupMembers { users: index.with_primary_group(schema, &entry), others: Vec::new() };
         for value in member_values(connection, &schema.member_attribute, entry).await? {
             let Some(other) = index.add(&value, &mut members) else { continue };
             // It may be a group that the filter does not select. Its people count too.
@@ -146,7 +146,7 @@ impl<'a> LdapUserIndex<'a> {
     }
 
     /// Adds a member that is named by a DN or by a localpart. Returns the normalised DN if it is not a person's.
-    fn add(&self, value: &str, members: &mut DirectMembers<'a>) -> Option<String> {
+    fn add(&self, value: &str, members: &mut DirectGroupMembers<'a>) -> Option<String> {
         let Some(dn) = normalised(without_uid(value)) else {
             let (name, status) = self.users.by_name.get_key_value(&*prepare_localpart(value).ok()?)?;
             if !matches!(status, LdapUserStatus::Ambiguous(_)) {
@@ -164,7 +164,7 @@ impl<'a> LdapUserIndex<'a> {
 }
 
 /// The people in a group and in all groups within it. Groups may contain each other.
-fn flattened(groups: &HashMap<String, DirectMembers<'_>>, dn: &str) -> BTreeSet<String> {
+fn flattened(groups: &HashMap<String, DirectGroupMembers<'_>>, dn: &str) -> BTreeSet<String> {
     let dn = normalised(dn).unwrap_or_default();
     let mut users = BTreeSet::new();
     let mut seen = HashSet::from([&dn]);

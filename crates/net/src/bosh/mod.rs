@@ -23,7 +23,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 use stentor_runtime::{RelayError, Runtime};
 use tokio::sync::{mpsc, oneshot};
 use window::BoshRequestWindow;
@@ -83,7 +83,7 @@ impl BoshManager {
     async fn relay(&self, sid: &str, text: &[u8]) -> String {
         let runtime = &self.services.runtime;
         let member = sid.split_once('.').and_then(|(member, _)| u64::from_str_radix(member, 16).ok());
-        let member = member.map(MemberId).filter(|member| *member != runtime.member());
+        let member = member.map(ClusterMemberId).filter(|member| *member != runtime.member());
         let response = match member {
             Some(member) => runtime.relay(member, text).await,
             None => Err(RelayError::MemberRemoved),

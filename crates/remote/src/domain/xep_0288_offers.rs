@@ -5,7 +5,7 @@
 use super::RemoteDomain;
 use super::link::RemoteLinkState;
 use super::peer_connection::PeerConnection;
-use stentor_engine::{Effects, MemberId, Now, SessionKey, ToSession};
+use stentor_engine::{ClusterMemberId, Effects, Now, SessionKey, ToSession};
 use stentor_xmpp::StanzaCondition;
 
 impl RemoteDomain {
@@ -44,7 +44,7 @@ impl RemoteDomain {
     }
 
     /// A member was lost, and with it the streams that it had offered.
-    pub(super) fn on_member_lost(&mut self, member: MemberId, effects: &mut Effects) {
+    pub(super) fn on_member_lost(&mut self, member: ClusterMemberId, effects: &mut Effects) {
         self.on_bidi_closed(|session| session.member == member, effects);
     }
 

@@ -12,7 +12,7 @@ use stentor_entity_core::room_model::collection::ROOM;
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
 use stentor_xmpp::{BareJid, Stanza};
 
-/// The prefix of the name of each [`ListedMember`].
+/// The prefix of the name of each [`ListedGroupMember`].
 const MEMBER_PREFIX: &str = "group member ";
 
 /// A room's state of the group to which it belongs.
@@ -21,12 +21,12 @@ pub(crate) struct GroupRoomListener {
     /// `None` if the room belongs to no group.
     claim: Option<RoomClaim>,
     /// The accounts in the group, if [`RoomClaim::lists_members`]. The room can have further members.
-    members: BTreeMap<BareJid, ListedMember>,
+    members: BTreeMap<BareJid, ListedGroupMember>,
 }
 
 /// The record of an account that is in the room's group.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
-struct ListedMember {
+struct ListedGroupMember {
     jid: String,
     /// True if the account is deleted, and can still be restored. From format level 7.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -37,7 +37,7 @@ impl RoomListener for GroupRoomListener {
     const RECORDS: &[(&str, ListenerRecoverFn<Self>)] = &[
         (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
         (MEMBER_PREFIX, |state, record| {
-            let member = stored::decode::<ListedMember>(record);
+            let member = stored::decode::<ListedGroupMember>(record);
             state.members.extend(member.and_then(|member| Some((BareJid::parse(&member.jid).ok()?, member))));
         }),
     ];
@@ -183,7 +183,7 @@ impl RoomView<'_, GroupRoomListener> {
 
     /// Stores that an account is in the group.
     fn list_member(&mut self, user: &BareJid, is_deleted: bool) {
-        let member = ListedMember { jid: user.to_string(), is_deleted };
+        let member = ListedGroupMember { jid: user.to_string(), is_deleted };
         if self.members.get(user) == Some(&member) {
             return;
         }

@@ -28,7 +28,9 @@ mod view;
 pub(crate) use fact::RoomFact;
 pub(crate) use lifecycle::RoomLifecycle;
 pub(crate) use listener::RoomListener;
-pub(crate) use members::{MemberDelivery, MemberTable, RoomSubscriber, SubscriberRecord, WaitingMember};
+pub(crate) use members::{
+    RoomMemberDelivery, RoomMemberTable, RoomSubscriber, SubscriberRecord, WaitingRoomMember,
+};
 pub(crate) use occupants::JoinRequest;
 pub(crate) use requests::RoomRequest;
 pub(crate) use rights::{AccessKind, AccessRequest, Participant, check_role_change};
@@ -104,7 +106,7 @@ pub struct Room {
     /// The key for the ids of occupants.
     occupant_id_key: OccupantIdKey,
     subject: Option<RoomSubject>,
-    members: MemberTable,
+    members: RoomMemberTable,
     hats: LazyBox<RoomHats>,
     occupants: OccupantTable,
     presence_changes: RecentPresenceChanges,
@@ -164,7 +166,7 @@ impl Entity for Room {
             config: RoomConfig::default(),
             occupant_id_key: OccupantIdKey::default(),
             subject: None,
-            members: MemberTable::default(),
+            members: RoomMemberTable::default(),
             hats: LazyBox::default(),
             occupants: OccupantTable::default(),
             presence_changes: RecentPresenceChanges::default(),

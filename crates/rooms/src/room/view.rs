@@ -6,7 +6,9 @@ use super::listener::{RoomListener, listener_index};
 use super::messages::RoomHistory;
 use super::occupants::{Occupant, OccupantTable, PresenceDetails};
 use super::rights::NoticeStyle;
-use super::{JoinRequest, MemberDelivery, MemberTable, Participant, Room, RoomFact, RoomQuery, RoomRequest};
+use super::{
+    JoinRequest, Participant, Room, RoomFact, RoomMemberDelivery, RoomMemberTable, RoomQuery, RoomRequest,
+};
 use crate::room::rights::OccupantPrivileges;
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
@@ -90,7 +92,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         &self.room.occupants
     }
 
-    pub(crate) fn members(&self) -> &MemberTable {
+    pub(crate) fn members(&self) -> &RoomMemberTable {
         &self.room.members
     }
 
@@ -143,8 +145,8 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     pub(crate) fn change_delivery(
         &mut self,
         user: &BareJid,
-        transition: impl FnOnce(MemberDelivery) -> MemberDelivery,
-    ) -> MemberDelivery {
+        transition: impl FnOnce(RoomMemberDelivery) -> RoomMemberDelivery,
+    ) -> RoomMemberDelivery {
         self.room.members.change_delivery(user, transition, self.out.effects)
     }
 
@@ -159,7 +161,7 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
     }
 
     /// Borrows the room's members and the listener's effects at the same time.
-    pub(crate) fn split_members(&mut self) -> (&MemberTable, &mut ListenerEffects<'a>) {
+    pub(crate) fn split_members(&mut self) -> (&RoomMemberTable, &mut ListenerEffects<'a>) {
         (&self.room.members, &mut self.out)
     }
 

@@ -3,8 +3,8 @@
 use super::core::ClusterCore;
 use crate::start::RuntimeShared;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{HandoverProgress, ToMember};
-use stentor_engine::{MemberId, RoutingTable, Slot};
+use stentor_cluster::arbiter::{HandoverProgress, ToClusterMember};
+use stentor_engine::{ClusterMemberId, RoutingTable, Slot};
 
 /// A command to all arbiters. It is queued until they have started.
 pub(super) enum ArbiterCommand {
@@ -12,9 +12,9 @@ pub(super) enum ArbiterCommand {
     Gathered(Vec<Slot>),
     Quiesce(Vec<Slot>),
     LeaseRenewed,
-    Rerouted(MemberId, Vec<ToMember>),
-    MemberRemoved(MemberId),
-    Unreachable(MemberId),
+    Rerouted(ClusterMemberId, Vec<ToClusterMember>),
+    MemberRemoved(ClusterMemberId),
+    Unreachable(ClusterMemberId),
 }
 
 impl ClusterCore {

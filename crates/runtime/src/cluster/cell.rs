@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
-use stentor_cluster::MembershipEnd;
+use stentor_cluster::ClusterMembershipEnd;
 use tokio::sync::Notify;
 
 /// The shared state.
@@ -75,7 +75,7 @@ impl Drop for PanicGuard {
                 "the cluster thread panicked; this cluster member is restarting. This is a bug, please \
                  report it"
             );
-            self.0.end(MembershipEnd::Fenced);
+            self.0.end(ClusterMembershipEnd::Fenced);
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::arbiters::ArbiterCommand;
 use super::cell::PanicGuard;
 use super::clock::{now, now_ms};
-use super::incoming::RemoteMember;
+use super::incoming::RemoteClusterMember;
 use super::limits::{LEAVE_POLL_INTERVAL_MS, LEAVE_TIMEOUT_MS, WARNING_INTERVAL_MS};
 use super::links::{self, ClusterTls, LinkChannel, LinkTarget, server_name};
 use super::peers::ClusterLinks;
@@ -22,20 +22,20 @@ use stentor_cluster::limits::GOSSIP_TICK;
 use stentor_cluster::link::{Link, LinkBudget, LinkSettings};
 use stentor_cluster::wire::WireVersion;
 use stentor_cluster::{
-    CoordinatorAction, Gossip, GossipConfig, GossipHint, GossipKeys, GossipOutput, MembershipEnd,
+    ClusterMembershipEnd, CoordinatorAction, Gossip, GossipConfig, GossipHint, GossipKeys, GossipOutput,
     PeerMessage, SlotCoordinator,
 };
-use stentor_engine::{MemberId, MemberInfo, RoutingTable, Slot};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, RoutingTable, Slot};
 use tokio::net::UdpSocket;
 use tokio::sync::oneshot;
 
 /// The id of this member, and the first table that contains it.
-pub(super) type JoinResult = (MemberId, Arc<RoutingTable>);
+pub(super) type JoinResult = (ClusterMemberId, Arc<RoutingTable>);
 
 /// The state of the cluster's thread.
 pub(super) struct ClusterCore {
-    pub(super) me: Option<MemberId>,
-    pub(super) info: MemberInfo,
+    pub(super) me: Option<ClusterMemberId>,
+    pub(super) info: ClusterMemberInfo,
     cluster: Box<str>,
     /// The number that identifies the cluster in the hello frames of links.
     pub(super) cluster_number: u64,
@@ -51,15 +51,15 @@ pub(super) struct ClusterCore {
     pub(super) shared: Option<Arc<RuntimeShared>>,
     pub(super) waiting: Vec<ArbiterCommand>,
     pub(super) table: Arc<RoutingTable>,
-    pub(super) members: BTreeMap<MemberId, RemoteMember>,
+    pub(super) members: BTreeMap<ClusterMemberId, RemoteClusterMember>,
     /// The members that gossip sees alive. The value is false for a suspected one.
-    pub(super) alive: BTreeMap<MemberId, bool>,
+    pub(super) alive: BTreeMap<ClusterMemberId, bool>,
     pub(super) gathering: BTreeSet<Slot>,
     pub(super) quiescing: BTreeSet<Slot>,
     /// The reports of the arbiters.
     pub(super) handovers: HandoverProgress,
     /// Links that wait until the arbiters have started.
-    links: Vec<(MemberId, Arc<LinkChannel>, LinkTarget)>,
+    links: Vec<(ClusterMemberId, Arc<LinkChannel>, LinkTarget)>,
     /// If this member leaves: how long it waits at most for others to receive its last frames.
     leaving: Option<u64>,
     link_budget: LinkBudget,
@@ -71,7 +71,7 @@ pub(super) struct ClusterCore {
 
 /// The arguments for creating a `ClusterCore`.
 pub(super) struct ClusterCoreParts {
-    pub(super) info: MemberInfo,
+    pub(super) info: ClusterMemberInfo,
     pub(super) cluster: Box<str>,
     pub(super) keys: GossipKeys,
     pub(super) socket: Rc<UdpSocket>,
@@ -161,7 +161,7 @@ impl ClusterCore {
                 self.leaving.get_or_insert(now + LEAVE_TIMEOUT_MS);
                 self.is_changed = true;
             }
-            ClusterInput::Abandon => self.end(MembershipEnd::Left),
+            ClusterInput::Abandon => self.end(ClusterMembershipEnd::Left),
             ClusterInput::Keys(keys) => match &mut self.gossip {
                 Some(gossip) => gossip.set_keys(keys),
                 None => self.keys = Some(keys),
@@ -176,8 +176,9 @@ impl ClusterCore {
     /// Leaves the cluster, if that was requested. It waits until the others have received all frames, or the time for
     /// that is over.
     fn leave_if_ready(&mut self, now: u64) {
-        let waits =
-            |remote_member: &RemoteMember| remote_member.is_linked && remote_member.channel.waiting().0 > 0;
+        let waits = |remote_member: &RemoteClusterMember| {
+            remote_member.is_linked && remote_member.channel.waiting().0 > 0
+        };
         let may_leave = |until| now >= until || !self.members.values().any(waits);
         if self.leaving.is_some_and(may_leave) {
             self.leaving = None;
@@ -265,7 +266,7 @@ impl ClusterCore {
         }
     }
 
-    fn on_joined(&mut self, me: MemberId) {
+    fn on_joined(&mut self, me: ClusterMemberId) {
         tracing::info!(member = me.0, name = %self.info.name, "joined the cluster");
         self.me = Some(me);
         let mut seed = [0; 32];
@@ -279,7 +280,7 @@ impl ClusterCore {
         }
     }
 
-    fn connect(&mut self, member: MemberId, info: MemberInfo) {
+    fn connect(&mut self, member: ClusterMemberId, info: ClusterMemberInfo) {
         let (Some(me), Some(version)) = (self.me, WireVersion::common(info.wire_versions)) else { return };
         tracing::info!(member = member.0, name = %info.name, address = %info.link, "connecting to a cluster member");
         let now = now_ms();
@@ -301,7 +302,7 @@ impl ClusterCore {
             }
         }
         self.links_state.add(member, Arc::clone(&channel));
-        self.members.insert(member, RemoteMember::new(info, channel));
+        self.members.insert(member, RemoteClusterMember::new(info, channel));
         self.start_links();
     }
 
@@ -348,7 +349,7 @@ impl ClusterCore {
         }
     }
 
-    fn on_member_removed(&mut self, member: MemberId) {
+    fn on_member_removed(&mut self, member: ClusterMemberId) {
         let Some(known) = self.members.remove(&member) else { return };
         tracing::info!(member = member.0, name = %known.info.name, "a member left the cluster");
         self.links_state.remove(member);
@@ -357,13 +358,13 @@ impl ClusterCore {
         self.send_command(ArbiterCommand::MemberRemoved(member));
     }
 
-    pub(super) fn send_peer_message(&mut self, member: MemberId, message: PeerMessage) {
+    pub(super) fn send_peer_message(&mut self, member: ClusterMemberId, message: PeerMessage) {
         if let Some(known) = self.members.get(&member) {
             known.channel.send_peer_message(message);
         }
     }
 
-    fn end(&mut self, membership_end: MembershipEnd) {
+    fn end(&mut self, membership_end: ClusterMembershipEnd) {
         self.links_state.end_lease();
         for known in self.members.values() {
             known.channel.close();

@@ -2,7 +2,7 @@
 
 use super::links::{ClusterCertificates, ClusterTls, ClusterTlsError, LinkEvents};
 use super::status::ClusterStatus;
-use crate::members::MemberTransport;
+use crate::members::ClusterMemberTransport;
 use crate::start::{ClusterMembership, RuntimeShared};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -10,8 +10,8 @@ use std::io;
 use std::sync::Arc;
 use stentor_cluster::arbiter::ArbiterReport;
 use stentor_cluster::link::CreditCost;
-use stentor_cluster::{GossipKeys, MembershipEnd, PeerMessage, RegisterRequestKind};
-use stentor_engine::{MemberId, RegistryResponse, RoutingTable};
+use stentor_cluster::{ClusterMembershipEnd, GossipKeys, PeerMessage, RegisterRequestKind};
+use stentor_engine::{ClusterMemberId, RegistryResponse, RoutingTable};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 
@@ -20,11 +20,11 @@ pub(super) enum ClusterInput {
     Reply(RegisterRequestKind, RegistryResponse),
     Report(ArbiterReport),
     /// Events of the link with this member, in order.
-    LinkEvents(MemberId, LinkEvents),
+    LinkEvents(ClusterMemberId, LinkEvents),
     /// A connection to that member could not be opened.
-    ConnectFailed(MemberId, io::Error),
+    ConnectFailed(ClusterMemberId, io::Error),
     /// A member's message about the cluster. Its weight must be returned to the link.
-    Message(MemberId, PeerMessage, CreditCost),
+    Message(ClusterMemberId, PeerMessage, CreditCost),
     /// Another member uses this version of the table, which is not installed here.
     NewerTable(u64),
     Run(Arc<RuntimeShared>),
@@ -43,7 +43,7 @@ pub(super) enum ClusterInput {
 pub(super) struct ClusterWatches {
     pub(super) table: watch::Sender<Arc<RoutingTable>>,
     pub(super) drained: watch::Sender<bool>,
-    ended: watch::Sender<Option<MembershipEnd>>,
+    ended: watch::Sender<Option<ClusterMembershipEnd>>,
     /// True once the cluster's threads have ended.
     pub(super) stopped: watch::Sender<bool>,
 }
@@ -59,7 +59,7 @@ impl ClusterWatches {
     }
 
     /// Publishes the end of the membership. Only the first reason counts.
-    pub(super) fn end(&self, membership_end: MembershipEnd) {
+    pub(super) fn end(&self, membership_end: ClusterMembershipEnd) {
         self.ended.send_if_modified(|ended| {
             let is_first = ended.is_none();
             if is_first {
@@ -69,7 +69,7 @@ impl ClusterWatches {
         });
     }
 
-    pub(super) async fn ended(&self) -> MembershipEnd {
+    pub(super) async fn ended(&self) -> ClusterMembershipEnd {
         match self.ended.subscribe().wait_for(Option::is_some).await.map(|ended| ended.clone()) {
             Ok(Some(membership_end)) => membership_end,
             // The channel cannot close, because its sender is in `self`.
@@ -84,19 +84,19 @@ pub struct ClusterHandle {
     pub(super) name: Box<str>,
     pub(super) inputs: UnboundedSender<ClusterInput>,
     pub(super) published: Arc<ClusterWatches>,
-    pub(super) certificates: Arc<Mutex<MemberCertificates>>,
+    pub(super) certificates: Arc<Mutex<ClusterMemberCertificates>>,
 }
 
 /// The certificates that a member uses for its links.
 #[derive(Clone, Debug)]
-pub struct MemberCertificates {
+pub struct ClusterMemberCertificates {
     /// Its own, and the intermediates.
     pub chain: Vec<CertificateDer<'static>>,
     /// Those that it trusts.
     pub ca: Vec<CertificateDer<'static>>,
 }
 
-impl From<&ClusterCertificates> for MemberCertificates {
+impl From<&ClusterCertificates> for ClusterMemberCertificates {
     fn from(material: &ClusterCertificates) -> Self {
         Self { chain: material.chain.clone(), ca: material.ca.clone() }
     }
@@ -172,9 +172,9 @@ impl ClusterHandle {
         let _ = self.inputs.send(ClusterInput::Abandon);
     }
 
-    /// Resolves when this process is no longer a member of the cluster. After [`MembershipEnd::Fenced`] it must
+    /// Resolves when this process is no longer a member of the cluster. After [`ClusterMembershipEnd::Fenced`] it must
     /// restart, and none of its effects may be released.
-    pub async fn ended(&self) -> MembershipEnd {
+    pub async fn ended(&self) -> ClusterMembershipEnd {
         self.published.ended().await
     }
 
@@ -198,7 +198,7 @@ impl ClusterHandle {
     /// # Errors
     /// See [`ClusterTlsError`]. The old certificates stay in use.
     pub fn set_tls(&self, material: ClusterCertificates) -> Result<(), ClusterTlsError> {
-        let certificates = MemberCertificates::from(&material);
+        let certificates = ClusterMemberCertificates::from(&material);
         let tls = ClusterTls::new(&self.name, material)?;
         let _ = self.inputs.send(ClusterInput::Tls(Box::new(tls)));
         *self.certificates.lock() = certificates;
@@ -206,23 +206,23 @@ impl ClusterHandle {
     }
 
     /// The certificates in use.
-    pub fn certificates(&self) -> MemberCertificates {
+    pub fn certificates(&self) -> ClusterMemberCertificates {
         self.certificates.lock().clone()
     }
 }
 
-/// A member that has joined. Continue in this order: open the store's lane for [`JoinedMember::member`], start the
-/// runtime with [`JoinedMember::membership`], then call [`JoinedMember::run`]. Until then, events wait.
-pub struct JoinedMember {
-    pub(super) member: MemberId,
+/// A member that has joined. Continue in this order: open the store's lane for [`JoinedClusterMember::member`], start the
+/// runtime with [`JoinedClusterMember::membership`], then call [`JoinedClusterMember::run`]. Until then, events wait.
+pub struct JoinedClusterMember {
+    pub(super) member: ClusterMemberId,
     pub(super) table: Arc<RoutingTable>,
-    pub(super) peers: Arc<dyn MemberTransport>,
+    pub(super) peers: Arc<dyn ClusterMemberTransport>,
     pub(super) handle: ClusterHandle,
 }
 
-impl JoinedMember {
+impl JoinedClusterMember {
     /// The member's id.
-    pub fn member(&self) -> MemberId {
+    pub fn member(&self) -> ClusterMemberId {
         self.member
     }
 
@@ -232,7 +232,7 @@ impl JoinedMember {
     }
 
     /// The arguments for the start of the runtime. The table has no slots yet. So slots that this member already owns
-    /// are gathered like all others, once [`JoinedMember::run`] has installed the first table.
+    /// are gathered like all others, once [`JoinedClusterMember::run`] has installed the first table.
     pub fn membership(&self) -> ClusterMembership {
         ClusterMembership::member(self.member, Arc::new(RoutingTable::empty()), Arc::clone(&self.peers))
     }

@@ -8,23 +8,23 @@ use std::sync::Arc;
 use stentor_cluster::link::{DisconnectReason, LinkEvent};
 use stentor_cluster::wire::{HandshakeError, LinkHello};
 use stentor_cluster::{GossipEvent, PeerMessage};
-use stentor_engine::{MemberId, MemberInfo};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo};
 
 /// The state of another member.
-pub(super) struct RemoteMember {
-    pub(super) info: MemberInfo,
+pub(super) struct RemoteClusterMember {
+    pub(super) info: ClusterMemberInfo,
     pub(super) channel: Arc<LinkChannel>,
     pub(super) is_linked: bool,
 }
 
-impl RemoteMember {
-    pub(super) fn new(info: MemberInfo, channel: Arc<LinkChannel>) -> Self {
+impl RemoteClusterMember {
+    pub(super) fn new(info: ClusterMemberInfo, channel: Arc<LinkChannel>) -> Self {
         Self { info, channel, is_linked: false }
     }
 }
 
 impl ClusterCore {
-    pub(super) fn handle_peer_message(&mut self, now: u64, member: MemberId, message: &PeerMessage) {
+    pub(super) fn handle_peer_message(&mut self, now: u64, member: ClusterMemberId, message: &PeerMessage) {
         match message {
             PeerMessage::Membership(bytes) => {
                 self.gossip(|gossip, now, out| gossip.handle_membership(now, member, bytes, out));
@@ -39,7 +39,7 @@ impl ClusterCore {
     }
 
     /// Handles the events of a link.
-    pub(super) fn handle_link_events(&mut self, now: u64, member: MemberId, link_events: LinkEvents) {
+    pub(super) fn handle_link_events(&mut self, now: u64, member: ClusterMemberId, link_events: LinkEvents) {
         for event in link_events {
             let Some(known) = self.members.get_mut(&member) else { return };
             match event {
@@ -54,7 +54,7 @@ impl ClusterCore {
         }
     }
 
-    fn on_link_lost(&mut self, now: u64, member: MemberId, lost: DisconnectReason) {
+    fn on_link_lost(&mut self, now: u64, member: ClusterMemberId, lost: DisconnectReason) {
         let Some(known) = self.members.get_mut(&member) else { return };
         let was_linked = std::mem::take(&mut known.is_linked);
         let name = known.info.name.clone();
@@ -85,7 +85,7 @@ impl ClusterCore {
     }
 
     /// A connection to a member could not be opened.
-    pub(super) fn on_connect_failed(&mut self, now: u64, member: MemberId, error: &io::Error) {
+    pub(super) fn on_connect_failed(&mut self, now: u64, member: ClusterMemberId, error: &io::Error) {
         let Some(known) = self.members.get(&member) else { return };
         let name = known.info.name.clone();
         let address = known.info.link;

@@ -26,9 +26,9 @@ mod status;
 mod versions;
 
 pub use config::{ClusterConfig, ClusterEndpoint};
-pub use handle::{ClusterHandle, JoinedMember, MemberCertificates};
+pub use handle::{ClusterHandle, ClusterMemberCertificates, JoinedClusterMember};
 pub use links::{ClusterCertificates, ClusterTlsError};
-pub use status::{ClusterStatus, MemberLiveness, MemberStatus};
+pub use status::{ClusterMemberLiveness, ClusterMemberStatus, ClusterStatus};
 
 use self::core::{ClusterCore, ClusterCoreParts, JoinResult};
 use bytes::BytesMut;
@@ -44,8 +44,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use stentor_cluster::limits::GOSSIP_DATAGRAM_BYTES_MAX;
-use stentor_cluster::{GossipKeys, MembershipEnd};
-use stentor_engine::{FormatLevel, MemberInfo};
+use stentor_cluster::{ClusterMembershipEnd, GossipKeys};
+use stentor_engine::{ClusterMemberInfo, FormatLevel};
 use stentor_store::ClusterRegister;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::oneshot;
@@ -65,13 +65,13 @@ pub enum ClusterJoinError {
     Thread(io::Error),
     /// The cluster refused this process, or the process left before it had joined.
     #[error(transparent)]
-    Ended(#[from] MembershipEndedError),
+    Ended(#[from] ClusterMembershipEndedError),
 }
 
-/// A [`MembershipEnd`] as an error.
+/// A [`ClusterMembershipEnd`] as an error.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct MembershipEndedError(pub MembershipEnd);
+pub struct ClusterMembershipEndedError(pub ClusterMembershipEnd);
 
 /// The entry point for joining a cluster.
 #[derive(Debug)]
@@ -87,8 +87,8 @@ impl ClusterJoiner {
     pub async fn join(
         config: ClusterConfig,
         register: Box<dyn ClusterRegister>,
-    ) -> Result<JoinedMember, ClusterJoinError> {
-        let certificates = Arc::new(parking_lot::Mutex::new(MemberCertificates::from(&config.tls)));
+    ) -> Result<JoinedClusterMember, ClusterJoinError> {
+        let certificates = Arc::new(parking_lot::Mutex::new(ClusterMemberCertificates::from(&config.tls)));
         let tls = ClusterTls::new(&config.name, config.tls)?;
         let (listener, link) = listener(config.link)?;
         let (socket, gossip) = socket(config.gossip)?;
@@ -98,7 +98,7 @@ impl ClusterJoiner {
         let (register_client, register_threads) =
             register::start(register, inputs.clone()).map_err(ClusterJoinError::Thread)?;
         let (joining, joined) = oneshot::channel();
-        let info = MemberInfo {
+        let info = ClusterMemberInfo {
             name: config.name.clone(),
             link,
             gossip,
@@ -125,8 +125,8 @@ impl ClusterJoiner {
         let handle = ClusterHandle { name: config.name, inputs, published: watches, certificates };
         tokio::select! {
             biased;
-            Ok((member, table)) = joined => Ok(JoinedMember { member, table, peers: links_state, handle }),
-            ending = handle.ended() => Err(MembershipEndedError(ending).into()),
+            Ok((member, table)) = joined => Ok(JoinedClusterMember { member, table, peers: links_state, handle }),
+            ending = handle.ended() => Err(ClusterMembershipEndedError(ending).into()),
         }
     }
 }
@@ -151,7 +151,7 @@ fn socket(endpoint: ClusterEndpoint) -> Result<(UdpSocket, SocketAddr), ClusterJ
 
 /// The parts that the cluster's thread starts with.
 struct ClusterThread {
-    info: MemberInfo,
+    info: ClusterMemberInfo,
     cluster: Box<str>,
     keys: GossipKeys,
     listener: TcpListener,
@@ -178,7 +178,7 @@ impl ClusterThread {
                     "could not start the cluster thread; check the limits on threads and open files, and \
                      restart the server"
                 );
-                published.end(MembershipEnd::Left);
+                published.end(ClusterMembershipEnd::Left);
                 return;
             }
         };
@@ -207,7 +207,7 @@ impl ClusterThread {
                     "could not use the cluster's sockets; check the limits on threads and open files, and \
                      restart the server"
                 );
-                published.end(MembershipEnd::Left);
+                published.end(ClusterMembershipEnd::Left);
                 return register_threads;
             }
         };

@@ -3,19 +3,19 @@
 use super::ClusterInput;
 use super::clock::now_ms;
 use super::links::{ClusterTls, LinkChannel};
-use crate::members::MemberTransport;
+use crate::members::ClusterMemberTransport;
 use crate::start::RuntimeShared;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use stentor_cluster::arbiter::{ArbiterReport, ToMember, rerouted};
-use stentor_engine::MemberId;
+use stentor_cluster::arbiter::{ArbiterReport, ToClusterMember, rerouted};
+use stentor_engine::ClusterMemberId;
 use tokio::sync::mpsc::UnboundedSender;
 
 /// State that the cluster's thread changes and the arbiters read.
 pub(super) struct ClusterLinks {
-    channels: RwLock<BTreeMap<MemberId, Arc<LinkChannel>>>,
+    channels: RwLock<BTreeMap<ClusterMemberId, Arc<LinkChannel>>>,
     /// Effects may be released until this time.
     lease: AtomicU64,
     /// The version of the installed table.
@@ -41,11 +41,11 @@ impl ClusterLinks {
         }
     }
 
-    pub(super) fn add(&self, member: MemberId, channel: Arc<LinkChannel>) {
+    pub(super) fn add(&self, member: ClusterMemberId, channel: Arc<LinkChannel>) {
         self.channels.write().insert(member, channel);
     }
 
-    pub(super) fn remove(&self, member: MemberId) {
+    pub(super) fn remove(&self, member: ClusterMemberId) {
         self.channels.write().remove(&member);
     }
 
@@ -112,13 +112,18 @@ impl ClusterLinks {
         }
     }
 
-    fn channel(&self, member: MemberId) -> Option<Arc<LinkChannel>> {
+    fn channel(&self, member: ClusterMemberId) -> Option<Arc<LinkChannel>> {
         self.channels.read().get(&member).cloned()
     }
 
     /// Messages for a member that was removed. Their sender used an older table, so events are routed again by the
     /// current one. If there is no newer table, the messages are returned.
-    fn reroute(&self, version: u64, items: Vec<ToMember>, member: MemberId) -> Vec<ToMember> {
+    fn reroute(
+        &self,
+        version: u64,
+        items: Vec<ToClusterMember>,
+        member: ClusterMemberId,
+    ) -> Vec<ToClusterMember> {
         let installed = self.version();
         let shared = self.shared.read().upgrade();
         match shared {
@@ -131,8 +136,13 @@ impl ClusterLinks {
     }
 }
 
-impl MemberTransport for ClusterLinks {
-    fn send(&self, member: MemberId, version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
+impl ClusterMemberTransport for ClusterLinks {
+    fn send(
+        &self,
+        member: ClusterMemberId,
+        version: u64,
+        items: Vec<ToClusterMember>,
+    ) -> Vec<ToClusterMember> {
         let Some(channel) = self.channel(member) else { return self.reroute(version, items, member) };
         channel.send(version, items).unwrap_or_else(|items| self.reroute(version, items, member))
     }

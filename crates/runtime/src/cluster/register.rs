@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use std::sync::mpsc::Receiver;
     use std::time::Duration;
-    use stentor_engine::MemberId;
+    use stentor_engine::ClusterMemberId;
 
     /// A register whose table is locked by somebody else.
     struct LockedRegister(Option<Receiver<()>>);
@@ -114,7 +114,7 @@ mod tests {
         let (unlock, unlocked) = mpsc::channel();
         let (inputs, mut input) = tokio::sync::mpsc::unbounded_channel();
         let (client, threads) = start(Box::new(LockedRegister(Some(unlocked))), inputs).expect("threads");
-        for request in [RegistryRequest::Table, RegistryRequest::Renew(MemberId(1))] {
+        for request in [RegistryRequest::Table, RegistryRequest::Renew(ClusterMemberId(1))] {
             client.sender_for(&request).send(request).expect("it runs");
         }
         assert!(matches!(input.blocking_recv(), Some(ClusterInput::Reply(RegisterRequestKind::Renew, _))));

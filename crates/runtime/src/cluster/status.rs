@@ -22,7 +22,7 @@ pub struct ClusterStatus {
     /// Its slots that are about to move.
     pub quiescing: usize,
     /// All members of the table, including this one.
-    pub members: Vec<MemberStatus>,
+    pub members: Vec<ClusterMemberStatus>,
     /// Refused connections to its port, by reason.
     pub refused_connections: BTreeMap<&'static str, u64>,
     /// Refused datagrams of gossip, by reason.
@@ -32,7 +32,7 @@ pub struct ClusterStatus {
 /// A member's state in gossip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberLiveness {
+pub enum ClusterMemberLiveness {
     /// The member responds.
     Alive,
     /// The member has not responded recently.
@@ -43,7 +43,7 @@ pub enum MemberLiveness {
 
 /// A member as another one sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct MemberStatus {
+pub struct ClusterMemberStatus {
     /// Its id.
     pub member: u64,
     /// Its name.
@@ -61,7 +61,7 @@ pub struct MemberStatus {
     /// True if there is a link with the member. Always true for the member itself.
     pub is_linked: bool,
     /// Its state in gossip.
-    pub liveness: MemberLiveness,
+    pub liveness: ClusterMemberLiveness,
     /// Frames that it has not acknowledged.
     pub waiting_frames: usize,
     /// The bytes of these frames.
@@ -98,12 +98,12 @@ impl ClusterCore {
             let (waiting_frames, waiting_bytes) = known.map_or((0, 0), |known| known.channel.waiting());
             let (held_frames, malformed_frames) = known.map_or((0, 0), |known| known.channel.receive_stats());
             let liveness = match self.alive.get(id) {
-                _ if is_me => MemberLiveness::Alive,
-                Some(true) => MemberLiveness::Alive,
-                Some(false) => MemberLiveness::Suspected,
-                None => MemberLiveness::Unknown,
+                _ if is_me => ClusterMemberLiveness::Alive,
+                Some(true) => ClusterMemberLiveness::Alive,
+                Some(false) => ClusterMemberLiveness::Suspected,
+                None => ClusterMemberLiveness::Unknown,
             };
-            MemberStatus {
+            ClusterMemberStatus {
                 member: id.0,
                 name: member.info.name.clone(),
                 link: member.info.link,

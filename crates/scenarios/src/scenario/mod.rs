@@ -25,9 +25,10 @@ use crate::client::{TestClient, matches};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, AttachRequest, Attachment, CommandReply, DecodeError, EntityCommand, EntityEvent, EntityKey,
-    Epoch, FromSession, MemberId, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult, RequestId,
-    SessionKey, Shell, ShellOutput, StreamEnd, StreamId, ToSession, WriteBatch, WriteSet,
+    AbuseReport, AttachRequest, Attachment, ClusterMemberId, CommandReply, DecodeError, EntityCommand,
+    EntityEvent, EntityKey, Epoch, FromSession, Now, OutgoingEffect, PeerCommand, PeerConnectionId,
+    QueryResult, RequestId, SessionKey, Shell, ShellOutput, StreamEnd, StreamId, ToSession, WriteBatch,
+    WriteSet,
 };
 use stentor_entity_core::protocol::accounts::is_account_notice;
 use stentor_entity_core::{AnyEntity, ArchiveRetention, Hosts, UserLimits};
@@ -235,7 +236,7 @@ impl Scenario {
 
     fn session(&mut self) -> SessionKey {
         self.serial += 1;
-        SessionKey { member: MemberId(1), arbiter: 0, serial: self.serial }
+        SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: self.serial }
     }
 
     /// Enables stream management.

@@ -2,8 +2,8 @@
 
 use super::{Scenario, bare};
 use stentor_engine::{
-    CommandReply, EntityCommand, EntityEvent, EntityKey, FromSession, InboundDelivery, MemberId, PeerCommand,
-    PeerConnectionId, PeerDisconnect, PeerEvent, RequestId, SessionKey, ToSession,
+    ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, FromSession, InboundDelivery,
+    PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent, RequestId, SessionKey, ToSession,
 };
 use stentor_entity_core::{FederationConfig, Hosts, InboundDispatch, InboundQueue};
 use stentor_xmpp::{BareJid, Stanza, StanzaCondition};
@@ -156,7 +156,7 @@ impl Scenario {
 
     /// The component with this domain connects.
     pub fn component_connects(&mut self, domain: &str) {
-        let session = SessionKey { member: MemberId(9), arbiter: 0, serial: domain.len() as u64 };
+        let session = SessionKey { member: ClusterMemberId(9), arbiter: 0, serial: domain.len() as u64 };
         let bind = FromSession::Bind { resource: "component".into(), peer: None };
         self.dispatch(EntityKey::Domain(bare(domain)), EntityEvent::Session(session, bind));
     }

@@ -2,8 +2,8 @@
 
 use super::{Scenario, key};
 use stentor_engine::{
-    CommandReply, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, MemberId, RequestId,
-    RetireReason, SessionKey, StreamEnd, TakeoverState, ToSession,
+    ClusterMemberId, CommandReply, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession,
+    RequestId, RetireReason, SessionKey, StreamEnd, TakeoverState, ToSession,
 };
 
 impl Scenario {
@@ -103,7 +103,7 @@ impl Scenario {
         self.changes_owner(jid, true);
         let waiting = streams.into_iter().filter(|(session, _)| session.is_none());
         for (serial, (_, stream)) in (1_000..).zip(waiting) {
-            let session = SessionKey { member: MemberId(1), arbiter: 0, serial };
+            let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial };
             let lost = FromSession::Detached { attachment: stream.attachment, end: StreamEnd::Lost };
             self.dispatch(key(jid), EntityEvent::Session(session, FromSession::Attach(Box::new(stream))));
             self.dispatch(key(jid), EntityEvent::Session(session, lost));
@@ -121,12 +121,18 @@ impl Scenario {
 
     /// The member that accepted the clients' connections dies.
     pub fn member_dies(&mut self, jid: &str) {
-        self.dispatch(key(jid), EntityEvent::MemberLost { member: MemberId(1), was_previous_owner: false });
+        self.dispatch(
+            key(jid),
+            EntityEvent::MemberLost { member: ClusterMemberId(1), was_previous_owner: false },
+        );
     }
 
     /// The member that gave the slot away dies.
     pub fn previous_owner_dies(&mut self, jid: &str) {
-        self.dispatch(key(jid), EntityEvent::MemberLost { member: MemberId(9), was_previous_owner: true });
+        self.dispatch(
+            key(jid),
+            EntityEvent::MemberLost { member: ClusterMemberId(9), was_previous_owner: true },
+        );
     }
 
     /// Every member has reported that its sessions have attached.

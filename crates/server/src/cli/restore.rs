@@ -13,7 +13,7 @@ use stentor_admin::backups::decompressed;
 use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 use stentor_files::TextReader;
 use stentor_store::{
     LaneId, OwnerList, PreparedRestore, RestoreError, RestoreSummary, Store, StoreBackend, StoreError,
@@ -297,7 +297,7 @@ fn restore_shared(
 
 /// A backend that must only read. Opening it locks out no server.
 fn read_only_backend(database: &dyn SharedDatabase) -> Result<Box<dyn StoreBackend>, CliError> {
-    let lane = LaneId { member: MemberId(0), lane: 0 };
+    let lane = LaneId { member: ClusterMemberId(0), lane: 0 };
     database.backend(lane).map_err(|error| unavailable(&error))
 }
 

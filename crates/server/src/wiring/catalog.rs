@@ -4,7 +4,7 @@ use stentor_admin::{ControlErrorKind, OperationResult};
 use stentor_config::{Config, settings_digest};
 use stentor_engine::FormatLevel;
 use stentor_entity_core::Hosts;
-use stentor_jobs::domains::{self, CatalogChanges, LocalMembership};
+use stentor_jobs::domains::{self, CatalogChanges, LocalClusterMember};
 use stentor_jobs::limits::DOMAIN_WORK_DELAY;
 use stentor_store::Store;
 use stentor_upload::UploadSigningKey;
@@ -40,7 +40,7 @@ pub(crate) fn hosts_with(
     slots: &UploadSigningKey,
     level: FormatLevel,
     catalog: &CatalogChanges,
-    membership: Option<&LocalMembership>,
+    membership: Option<&LocalClusterMember>,
 ) -> Result<Hosts, ServeError> {
     let digest = settings_digest(config) ^ catalog.salt.unwrap_or_default();
     if membership.is_some_and(|membership| membership.settings_digest != digest) {

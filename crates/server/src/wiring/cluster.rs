@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use stentor_admin::AdminContext;
 use stentor_auth::ServerSecret;
-use stentor_cluster::{GossipKeys, MembershipEnd};
+use stentor_cluster::{ClusterMembershipEnd, GossipKeys};
 use stentor_config::{Config, describe_difference, read_gossip_keys, settings_digest};
 use stentor_runtime::ClusterMembership;
 use stentor_runtime::cluster::{
     ClusterCertificates, ClusterConfig, ClusterEndpoint, ClusterHandle, ClusterJoinError, ClusterJoiner,
-    JoinedMember, MembershipEndedError,
+    ClusterMembershipEndedError, JoinedClusterMember,
 };
 use stentor_store::{LaneId, Store, StoreSecret};
 use tokio::sync::oneshot;
@@ -32,14 +32,15 @@ pub(crate) struct StartupState {
     pub(crate) store: Store,
     pub(crate) membership: ClusterMembership,
     /// For a member: the joined cluster, which still needs the runtime.
-    pub(crate) joined: Option<JoinedMember>,
+    pub(crate) joined: Option<JoinedClusterMember>,
     /// The secret that all servers of this store share.
     pub(crate) secret: ServerSecret,
 }
 
 impl StartupState {
-    fn new(store: Store, secret: StoreSecret, joined: Option<JoinedMember>) -> Self {
-        let membership = joined.as_ref().map_or_else(ClusterMembership::standalone, JoinedMember::membership);
+    fn new(store: Store, secret: StoreSecret, joined: Option<JoinedClusterMember>) -> Self {
+        let membership =
+            joined.as_ref().map_or_else(ClusterMembership::standalone, JoinedClusterMember::membership);
         Self {
             store: store.with_secret(Some(secret)),
             membership,
@@ -237,7 +238,10 @@ pub(crate) fn join_hint(error: &ClusterJoinError) -> String {
 
 /// The error of a member that could not join. If a setting differs, it names the setting.
 fn join_error(error: ClusterJoinError, config: &Config, salt: u64) -> ServeError {
-    let ClusterJoinError::Ended(MembershipEndedError(MembershipEnd::SettingsDiffer { theirs, .. })) = error
+    let ClusterJoinError::Ended(ClusterMembershipEndedError(ClusterMembershipEnd::SettingsDiffer {
+        theirs,
+        ..
+    })) = error
     else {
         return error.into();
     };
@@ -281,10 +285,14 @@ mod tests {
             Config::parse(Path::new("s.toml"), &text, &[]).expect("no mistakes").config
         };
         let theirs = settings_digest(&config("true"));
-        let membership_end = MembershipEnd::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
-        let message =
-            join_error(ClusterJoinError::Ended(MembershipEndedError(membership_end)), &config("false"), 0)
-                .to_string();
+        let membership_end =
+            ClusterMembershipEnd::SettingsDiffer { name: "b".into(), other: "a".into(), theirs };
+        let message = join_error(
+            ClusterJoinError::Ended(ClusterMembershipEndedError(membership_end)),
+            &config("false"),
+            0,
+        )
+        .to_string();
         let expected = "cluster: the settings that all cluster members must share differ between \"b\" and \"a\": \
                         `keep` of the host a.example is false on this cluster member, and true on the others. All cluster \
                         members need the same hosts and `keep`; to compare them, run `stentor check` on each";

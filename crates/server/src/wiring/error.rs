@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::CliErrorKind;
 use stentor_admin::socket::ControlBindError;
-use stentor_cluster::MembershipEnd;
+use stentor_cluster::ClusterMembershipEnd;
 use stentor_engine::FormatLevel;
 use stentor_runtime::cluster::ClusterJoinError;
 
@@ -107,7 +107,7 @@ pub(crate) enum ServeError {
     Provider(String),
     /// The cluster has removed this member.
     #[error("cluster: {0}")]
-    MemberRemoved(MembershipEnd),
+    MemberRemoved(ClusterMembershipEnd),
     /// The state of this process is outdated. Another process must replace it, open the store, and join again.
     #[error("{0}")]
     RestartRequired(String),

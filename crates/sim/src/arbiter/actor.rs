@@ -1,7 +1,7 @@
 //! The actor of an entity with its supervisor, and the data that the checkers need about it.
 
 use super::SimDriver;
-use crate::context::{MemberEvent, SimContext};
+use crate::context::{ClusterMemberEvent, SimContext};
 use crate::queue::SimEndpoint;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,11 @@ impl SimActor {
     /// Puts a message into the actor's mailbox.
     pub(super) fn post(&self, key: &EntityKey, message: SupervisorMessage, sim: &mut SimContext) {
         let sim_endpoint = SimEndpoint::Entity(key.clone());
-        sim.send(sim_endpoint.clone(), sim_endpoint, MemberEvent::Mailbox(key.clone(), self.number, message));
+        sim.send(
+            sim_endpoint.clone(),
+            sim_endpoint,
+            ClusterMemberEvent::Mailbox(key.clone(), self.number, message),
+        );
     }
 
     /// True if the entity stops waiting for its sessions at this event, and counts the missing ones as lost.
@@ -125,7 +129,7 @@ impl SimDriver<'_> {
             None | Some(SupervisorAction::Continue) => {}
             Some(SupervisorAction::Idle { .. }) => {
                 let timer = ArbiterTimer::Idle(key.clone(), epoch);
-                let timer = MemberEvent::Timer(self.arbiter.state.number(), timer);
+                let timer = ClusterMemberEvent::Timer(self.arbiter.state.number(), timer);
                 self.sim.after(self.sim.plan.idle_timeout, timer);
             }
             Some(SupervisorAction::Stop(streams)) => {

@@ -2,9 +2,9 @@
 
 use super::SimDriver;
 use crate::client::{account, room};
-use crate::context::{MemberEvent, SimContext, ToStore};
+use crate::context::{ClusterMemberEvent, SimContext, ToStore};
 use crate::listeners::groups_key;
-use crate::member::MemberEnvelope;
+use crate::member::ClusterMemberEnvelope;
 use crate::member_event::SimStoreQuery;
 use crate::queue::SimEndpoint;
 use crate::remote_cluster::{RemoteDomainRef, ToWire};
@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use stentor_cluster::arbiter::{
     ArbiterDriver, ArbiterReport, ArbiterState, ArbiterTimer, MailboxResult, MetricEvent, PendingRequests,
-    Requester, ToArbiter, ToEntity, ToMember,
+    Requester, ToArbiter, ToClusterMember, ToEntity,
 };
 use stentor_engine::{
-    CommandReply, CommitOffer, EntityCommand, EntityEvent, EntityKey, Epoch, MemberId, OutgoingEffect,
+    ClusterMemberId, CommandReply, CommitOffer, EntityCommand, EntityEvent, EntityKey, Epoch, OutgoingEffect,
     Password, PeerCommand, RequestId, SessionKey, Slot, StoreQuery, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_xmpp::Jid;
@@ -129,12 +129,16 @@ impl ArbiterDriver for SimDriver<'_> {
     }
 
     fn send_to_session(&mut self, serial: u64, message: ToSession) {
-        self.sim.send(self.endpoint(), SimEndpoint::Session(serial), MemberEvent::Session(serial, message));
+        self.sim.send(
+            self.endpoint(),
+            SimEndpoint::Session(serial),
+            ClusterMemberEvent::Session(serial, message),
+        );
     }
 
     fn abort_session(&mut self, serial: u64) {
         self.sim.coverage.unreachable += 1;
-        self.sim.send(self.endpoint(), SimEndpoint::Session(serial), MemberEvent::Cut(serial));
+        self.sim.send(self.endpoint(), SimEndpoint::Session(serial), ClusterMemberEvent::Cut(serial));
     }
 
     fn next_session_key(&mut self) -> SessionKey {
@@ -144,14 +148,18 @@ impl ArbiterDriver for SimDriver<'_> {
     }
 
     fn send_to_arbiter(&mut self, arbiter: u16, message: ToArbiter) {
-        self.sim.send(self.endpoint(), SimEndpoint::Arbiter(arbiter), MemberEvent::Arbiter(arbiter, message));
+        self.sim.send(
+            self.endpoint(),
+            SimEndpoint::Arbiter(arbiter),
+            ClusterMemberEvent::Arbiter(arbiter, message),
+        );
     }
 
-    fn send_to_member(&mut self, member: MemberId, message: ToMember) {
+    fn send_to_member(&mut self, member: ClusterMemberId, message: ToClusterMember) {
         let state = &self.arbiter.state;
         let from = state.number();
         let table = state.table().version();
-        self.out.envelopes.push(MemberEnvelope { from, table, to: member, message });
+        self.out.envelopes.push(ClusterMemberEnvelope { from, table, to: member, message });
     }
 
     /// Nothing to do: everything that an arbiter sends is in the queue at once.
@@ -167,13 +175,13 @@ impl ArbiterDriver for SimDriver<'_> {
         self.arbiter.hosts.injected_bugs.corrupt_writes(&mut set);
         self.sim.check_level(&set.owner, set.epoch, self.arbiter.hosts.level);
         // All arbiters write into one queue.
-        self.sim.send(SimEndpoint::Process, SimEndpoint::Store, MemberEvent::Set(set));
+        self.sim.send(SimEndpoint::Process, SimEndpoint::Store, ClusterMemberEvent::Set(set));
         if let Some(offer) = offer {
             let to = SimEndpoint::Arbiter(self.sim.arbiter_of(&offer.recipient));
             self.sim.send(
                 self.endpoint(),
                 to,
-                MemberEvent::Offer(self.arbiter.state.table().version(), offer),
+                ClusterMemberEvent::Offer(self.arbiter.state.table().version(), offer),
             );
         }
     }
@@ -183,7 +191,7 @@ impl ArbiterDriver for SimDriver<'_> {
     }
 
     fn set_timer(&mut self, milliseconds: u64, timer: ArbiterTimer) {
-        self.sim.after(milliseconds, MemberEvent::Timer(self.arbiter.state.number(), timer));
+        self.sim.after(milliseconds, ClusterMemberEvent::Timer(self.arbiter.state.number(), timer));
     }
 
     /// Not used: no user of the simulator changes a password.
@@ -196,7 +204,7 @@ impl ArbiterDriver for SimDriver<'_> {
 
     fn reply(&mut self, requester: SimRequester, reply: CommandReply) {
         if let SimRequester::Peer(connection, number) = requester {
-            self.sim.after(0, MemberEvent::Delivered(connection, number, reply));
+            self.sim.after(0, ClusterMemberEvent::Delivered(connection, number, reply));
             return;
         }
         if let SimRequester::ScriptWorker(queue) = requester {
@@ -212,7 +220,7 @@ impl ArbiterDriver for SimDriver<'_> {
     fn deliver_member_response(&mut self, _: SimRequester, _: Bytes) {}
 
     /// Not used: members of the simulator send no requests to each other.
-    fn handle_member_request(&mut self, _: MemberId, _: RequestId, _: Bytes) {}
+    fn handle_member_request(&mut self, _: ClusterMemberId, _: RequestId, _: Bytes) {}
 
     /// The server loads only entities that have work to do. The simulator loads all of them.
     fn preload(&mut self, slots: BTreeSet<Slot>) {

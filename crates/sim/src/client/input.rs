@@ -2,7 +2,7 @@
 
 use super::muc::is_from_room;
 use super::{ConnectionPhase, SimClient, SimStream};
-use crate::context::{FromClient, FromServer, MemberEvent, SimContext, SimMessageId};
+use crate::context::{ClusterMemberEvent, FromClient, FromServer, SimContext, SimMessageId};
 use crate::history::ObservedDelivery;
 use stentor_xmpp::{FullJid, IqType, PresenceType, Stanza, StanzaCounter, StanzaKind, ns};
 
@@ -66,7 +66,11 @@ impl SimClient {
             }
             FromServer::Stanza(bytes, number) => {
                 if number > 0 {
-                    sim.send_connection_event(self.process_id, 0, MemberEvent::Flushed(connection, number));
+                    sim.send_connection_event(
+                        self.process_id,
+                        0,
+                        ClusterMemberEvent::Flushed(connection, number),
+                    );
                 }
                 if let Some(stream) = self.stream.as_mut().filter(|stream| stream.is_managed) {
                     stream.handled += 1;

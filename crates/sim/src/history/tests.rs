@@ -6,7 +6,7 @@ use crate::client::account;
 use crate::context::SimMessageId;
 use crate::coverage::Coverage;
 use crate::presence::PresenceChecker;
-use stentor_engine::{EntityKey, LogId, MemberId, SessionKey, UnconfirmedStanza};
+use stentor_engine::{ClusterMemberId, EntityKey, LogId, SessionKey, UnconfirmedStanza};
 use stentor_xmpp::Stanza;
 
 const SENDER: usize = 0;
@@ -91,7 +91,7 @@ fn false_unavailable_presence_is_detected() {
 
 #[test]
 fn aborted_session_may_be_reported_offline_only_if_it_cannot_resume() {
-    let session = |serial| SessionKey { member: MemberId(1), arbiter: 0, serial };
+    let session = |serial| SessionKey { member: ClusterMemberId(1), arbiter: 0, serial };
     let is_allowed = |attached: SessionKey, is_resumable: bool| {
         let mut presence = PresenceChecker::default();
         let mut coverage = Coverage::default();
@@ -109,9 +109,9 @@ fn aborted_session_may_be_reported_offline_only_if_it_cannot_resume() {
 
 #[test]
 fn session_aborted_over_a_live_link_may_be_reported_offline_only_if_the_sender_is_removed() {
-    let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
-    let sender = MemberId(2);
-    let is_allowed = |removed: MemberId, is_resumable: bool| {
+    let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 };
+    let sender = ClusterMemberId(2);
+    let is_allowed = |removed: ClusterMemberId, is_resumable: bool| {
         let mut presence = PresenceChecker::default();
         let mut coverage = Coverage::default();
         let period = presence.on_available(SENDER, 0);
@@ -123,12 +123,12 @@ fn session_aborted_over_a_live_link_may_be_reported_offline_only_if_the_sender_i
     };
     assert!(is_allowed(sender, false));
     assert!(!is_allowed(sender, true), "its stream has to wait for resumption");
-    assert!(!is_allowed(MemberId(3), false), "a sender that is alive has to end the session");
+    assert!(!is_allowed(ClusterMemberId(3), false), "a sender that is alive has to end the session");
 }
 
 #[test]
 fn own_unavailable_presence_may_be_replayed_once_unless_it_is_stored_as_handled() {
-    let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+    let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 };
     let copy = |xml: &str| UnconfirmedStanza::Stanza(Stanza::from_bytes(xml.as_bytes()).unwrap());
     let is_allowed = |first: &str, handled: u64, reports: u64| {
         let mut presence = PresenceChecker::default();

@@ -2,7 +2,7 @@
 //! which the store says that it shares a group.
 
 use crate::client::account;
-use crate::context::{MemberEvent, ProcessId, SimContext};
+use crate::context::{ClusterMemberEvent, ProcessId, SimContext};
 use crate::coverage::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityEvent, EntityKey, QueryResult, RequestId, StoreQuery};
@@ -113,7 +113,7 @@ impl SimContext {
         self.send_connection_event(
             process_id,
             0,
-            MemberEvent::Event(groups_key(), EntityEvent::Command(RequestId(0), command)),
+            ClusterMemberEvent::Event(groups_key(), EntityEvent::Command(RequestId(0), command)),
         );
     }
 }

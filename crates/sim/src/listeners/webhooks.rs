@@ -2,7 +2,7 @@
 //! may be delivered again, but only with the same id. The first deliveries from one source are in order.
 
 use crate::client::account;
-use crate::context::{MemberEvent, ProcessId, SimContext, SimMessageId};
+use crate::context::{ClusterMemberEvent, ProcessId, SimContext, SimMessageId};
 use crate::history::MessageHistory;
 use crate::member::DOMAIN;
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,7 +111,10 @@ impl SimContext {
             self.send_connection_event(
                 process_id,
                 0,
-                MemberEvent::Event(queue, ToEntity::Command(RequestId(0), batch.settle_request().command())),
+                ClusterMemberEvent::Event(
+                    queue,
+                    ToEntity::Command(RequestId(0), batch.settle_request().command()),
+                ),
             );
         }
     }

@@ -15,7 +15,7 @@ impl OpaqueData {
 
 /// All data of one member.
 #[derive(Debug, Default)]
-pub struct MemberMemory {
+pub struct ClusterMemberMemory {
     /// The number of its users.
     pub users: usize,
     /// The number of its sessions.

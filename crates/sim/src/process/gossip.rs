@@ -4,11 +4,11 @@ use super::{SimProcess, info};
 use crate::context::SimContext;
 use core::time::Duration;
 use stentor_cluster::{Gossip, GossipConfig, GossipEvent, GossipKeys, GossipOutput};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 impl SimProcess {
     /// Starts gossip, because the process has become a member.
-    pub(super) fn join_gossip(&mut self, now: u64, member: MemberId, sim: &mut SimContext) {
+    pub(super) fn join_gossip(&mut self, now: u64, member: ClusterMemberId, sim: &mut SimContext) {
         sim.members.insert(member, self.process_id);
         let mut seed = [0; 32];
         seed.fill_with(|| sim.random.next() as u8);

@@ -4,10 +4,10 @@ use crate::context::SimContext;
 use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeMap, VecDeque};
 use stentor_cluster::PeerMessage;
-use stentor_cluster::arbiter::{FrameBatch, ToMember, unpack};
+use stentor_cluster::arbiter::{FrameBatch, ToClusterMember, unpack};
 use stentor_cluster::link::{CreditCost, DisconnectReason, Link, LinkEvent, LinkSettings};
 use stentor_cluster::wire::{FramePayload, HandshakeError, LinkHello, WireVersion, encode};
-use stentor_engine::{MemberId, MemberInfo};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo};
 
 /// The number of bytes in one write.
 const WRITE_BYTES: usize = 16 * 1024;
@@ -25,20 +25,26 @@ struct SimLinkEnd {
 /// The links of a process.
 #[derive(Debug, Default)]
 pub(super) struct SimLinks {
-    pub me: Option<MemberId>,
+    pub me: Option<ClusterMemberId>,
     version: u64,
-    ends: BTreeMap<MemberId, SimLinkEnd>,
+    ends: BTreeMap<ClusterMemberId, SimLinkEnd>,
     /// Partly received hello frames of incoming connections.
     partial_hellos: BTreeMap<u64, BytesMut>,
     /// Links that came up, or were lost for this reason.
-    pub changed: Vec<(MemberId, Option<DisconnectReason>)>,
+    pub changed: Vec<(ClusterMemberId, Option<DisconnectReason>)>,
     /// The version of the table for which a message waits.
     pub awaited: Option<u64>,
 }
 
 impl SimLinks {
     /// Creates a link to a member of the table.
-    pub(super) fn add(&mut self, now: u64, member: MemberId, info: &MemberInfo, sim: &SimContext) {
+    pub(super) fn add(
+        &mut self,
+        now: u64,
+        member: ClusterMemberId,
+        info: &ClusterMemberInfo,
+        sim: &SimContext,
+    ) {
         let Some(me) = self.me else { return };
         let settings = LinkSettings { cluster: 7, me, name: "m".into(), peer: member };
         let link = Link::new(now, settings, self.version).with_limits(sim.plan.link_limits);
@@ -47,7 +53,7 @@ impl SimLinks {
     }
 
     /// A member was removed from the table. Returns the messages that it may not have received.
-    pub(super) fn remove(&mut self, member: MemberId, sim: &mut SimContext) -> Vec<ToMember> {
+    pub(super) fn remove(&mut self, member: ClusterMemberId, sim: &mut SimContext) -> Vec<ToClusterMember> {
         let Some(end) = self.ends.remove(&member) else { return Vec::new() };
         if let Some(connection) = end.connection {
             sim.close(connection);
@@ -60,7 +66,7 @@ impl SimLinks {
     }
 
     /// True if a message to this member is sent at once.
-    pub(super) fn is_up(&self, member: MemberId) -> bool {
+    pub(super) fn is_up(&self, member: ClusterMemberId) -> bool {
         self.ends.get(&member).is_some_and(|end| end.link.is_up())
     }
 
@@ -85,9 +91,9 @@ impl SimLinks {
     /// error.
     pub(super) fn send(
         &mut self,
-        to: MemberId,
-        items: Vec<ToMember>,
-    ) -> Result<Vec<ToMember>, Vec<ToMember>> {
+        to: ClusterMemberId,
+        items: Vec<ToClusterMember>,
+    ) -> Result<Vec<ToClusterMember>, Vec<ToClusterMember>> {
         let Some(end) = self.ends.get_mut(&to) else { return Err(items) };
         let frame_batch =
             FrameBatch::new(WireVersion::V2, items, |error| panic!("all that is sent has a frame: {error}"));
@@ -95,7 +101,7 @@ impl SimLinks {
     }
 
     /// Sends a message about the cluster. Earlier messages must be flushed before.
-    pub(super) fn send_peer_message(&mut self, to: MemberId, message: PeerMessage) {
+    pub(super) fn send_peer_message(&mut self, to: ClusterMemberId, message: PeerMessage) {
         if let Some(end) = self.ends.get_mut(&to) {
             let frame = encode(WireVersion::V2, &FramePayload::Peer(message)).expect("it has a frame");
             // This frame stays behind the events, so it is always accepted.
@@ -106,7 +112,7 @@ impl SimLinks {
     pub(super) fn on_connected(
         &mut self,
         now: u64,
-        member: MemberId,
+        member: ClusterMemberId,
         connection: Option<u64>,
         sim: &mut SimContext,
     ) {
@@ -181,7 +187,7 @@ impl SimLinks {
         &mut self,
         now: u64,
         installed: u64,
-        arrived: &mut Vec<(MemberId, FramePayload)>,
+        arrived: &mut Vec<(ClusterMemberId, FramePayload)>,
         sim: &mut SimContext,
     ) -> bool {
         let mut made_progress = false;

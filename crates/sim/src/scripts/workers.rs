@@ -2,7 +2,7 @@
 //! host, unless the store has its receipt. It continues with the next one when the host has replied.
 
 use super::COUNTING;
-use crate::context::{MemberEvent, ProcessId, SimContext};
+use crate::context::{ClusterMemberEvent, ProcessId, SimContext};
 use crate::listeners::read_batch;
 use crate::member::DOMAIN;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,9 +84,9 @@ impl SimContext {
         let event = match (next, &mut self.scripts) {
             (Some(submission), Some(ScriptWorkers(waiting))) => {
                 waiting.insert(number, (process_id, self.queue.now() + REPLY_TIMEOUT));
-                MemberEvent::ScriptAction(number, submission.command())
+                ClusterMemberEvent::ScriptAction(number, submission.command())
             }
-            _ => MemberEvent::Event(
+            _ => ClusterMemberEvent::Event(
                 queue,
                 EntityEvent::Command(RequestId(0), batch.settle_request().command()),
             ),

@@ -2,7 +2,7 @@
 //! along with a message. Here more stanzas stay unacknowledged, which is a harder test.
 
 use super::SimSession;
-use crate::context::{FromServer, MemberEvent, SimContext, SimSessionTimer};
+use crate::context::{ClusterMemberEvent, FromServer, SimContext, SimSessionTimer};
 
 /// The number of unacknowledged stanzas at which an acknowledgement is requested at once.
 const UNREQUESTED_MAX: usize = 8;
@@ -25,7 +25,7 @@ impl SimSession {
             self.is_timer_set = true;
             sim.after(
                 ACK_REQUEST_DELAY,
-                MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Request),
+                ClusterMemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Request),
             );
         }
     }
@@ -41,7 +41,10 @@ impl SimSession {
     fn watch(&mut self, sim: &mut SimContext) {
         if self.watched.is_none() {
             self.watched = Some(self.requests);
-            sim.after(ACK_TIMEOUT, MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::AckTimeout));
+            sim.after(
+                ACK_TIMEOUT,
+                ClusterMemberEvent::SessionTimer(self.key.serial, SimSessionTimer::AckTimeout),
+            );
         }
     }
 
@@ -87,6 +90,6 @@ impl SimSession {
             self.was_probed = true;
         }
         let wait = if self.was_probed { ACK_TIMEOUT } else { IDLE_TIMEOUT };
-        sim.after(wait, MemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Idle));
+        sim.after(wait, ClusterMemberEvent::SessionTimer(self.key.serial, SimSessionTimer::Idle));
     }
 }

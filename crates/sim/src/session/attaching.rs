@@ -1,7 +1,7 @@
 //! Attaches a session to its user's next entity when the last one is lost.
 
 use super::SimSession;
-use crate::context::{MemberEvent, SimContext, SimSessionTimer};
+use crate::context::{ClusterMemberEvent, SimContext, SimSessionTimer};
 use stentor_engine::FromSession;
 use stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 
@@ -19,7 +19,7 @@ impl SimSession {
                 self.is_attaching = true;
                 self.attached += 1;
                 let timer = SimSessionTimer::Attach(self.attached);
-                sim.after(TAKEOVER_ATTACH_TIMEOUT, MemberEvent::SessionTimer(self.key.serial, timer));
+                sim.after(TAKEOVER_ATTACH_TIMEOUT, ClusterMemberEvent::SessionTimer(self.key.serial, timer));
             }
             None => self.on_connection_lost(sim),
         }

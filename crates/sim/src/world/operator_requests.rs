@@ -3,7 +3,7 @@
 
 use super::Simulation;
 use crate::client::account;
-use crate::context::{MemberEvent, SimEvent};
+use crate::context::{ClusterMemberEvent, SimEvent};
 use crate::process::SimProcess;
 use stentor_engine::EntityKey;
 
@@ -21,7 +21,7 @@ impl Simulation {
         }
         if let Some(process_id) = sim.random.pick(&sim.serving).copied() {
             let user = EntityKey::User(account(sim.random.below(sim.plan.accounts)));
-            sim.send_connection_event(process_id, 0, MemberEvent::OperatorRequest(user));
+            sim.send_connection_event(process_id, 0, ClusterMemberEvent::OperatorRequest(user));
             self.operate(process_id);
         }
     }

@@ -7,8 +7,8 @@ use crate::register::{ClusterRegister, LaneId};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use stentor_engine::{
-    CommitError, EntityKey, InjectedBugs, MemberId, MemberInfo, RegistryRequest, RegistryResponse,
-    RoutingTable, RoutingTableChange, Slot, WriteBatch,
+    ClusterMemberId, ClusterMemberInfo, CommitError, EntityKey, InjectedBugs, RegistryRequest,
+    RegistryResponse, RoutingTable, RoutingTableChange, Slot, WriteBatch,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(super) struct MemoryClusterState {
     pub(super) table: Arc<RoutingTable>,
     /// For each slot, the version of the table by which it last moved.
     moved: Arc<BTreeMap<Slot, u64>>,
-    leases: BTreeMap<MemberId, u64>,
+    leases: BTreeMap<ClusterMemberId, u64>,
     lanes: BTreeMap<LaneId, LastBatch>,
     /// The last member id that was assigned.
     last_member_id: u64,
@@ -75,21 +75,21 @@ impl MemoryClusterState {
         }
     }
 
-    fn join(&mut self, info: &MemberInfo) -> RegistryResponse {
+    fn join(&mut self, info: &ClusterMemberInfo) -> RegistryResponse {
         let mut members = self.table.members().iter();
         if let Some((&member, _)) = members.find(|(_, member)| member.info.name == info.name) {
             let counter = self.leases.get(&member).copied().unwrap_or_default();
             return RegistryResponse::NameInUse { member, counter };
         }
         self.last_member_id += 1;
-        let member = MemberId(self.last_member_id);
+        let member = ClusterMemberId(self.last_member_id);
         Arc::make_mut(&mut self.table).join(member, info.clone());
         self.leases.insert(member, 1);
         self.lanes.extend((0..LANES_MAX).map(|lane| (LaneId { member, lane }, LastBatch::default())));
         RegistryResponse::Joined { member, version: self.table.version() }
     }
 
-    fn renew(&mut self, member: MemberId) -> RegistryResponse {
+    fn renew(&mut self, member: ClusterMemberId) -> RegistryResponse {
         let Some(counter) = self.leases.get_mut(&member) else { return RegistryResponse::Fenced };
         *counter += 1;
         self.leases()
@@ -101,7 +101,8 @@ impl MemoryClusterState {
     }
 
     fn change(&mut self, change: &RoutingTableChange) -> RegistryResponse {
-        let is_unchanged = |(member, counter): &(MemberId, u64)| self.leases.get(member) == Some(counter);
+        let is_unchanged =
+            |(member, counter): &(ClusterMemberId, u64)| self.leases.get(member) == Some(counter);
         if !change.unchanged.iter().all(is_unchanged) || Arc::make_mut(&mut self.table).apply(change).is_err()
         {
             return RegistryResponse::Stale { version: self.table.version() };

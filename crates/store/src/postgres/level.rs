@@ -6,7 +6,7 @@ use super::session::{ConnectionPurpose, PostgresConnection, PostgresSession, run
 use crate::backend::StoreError;
 use crate::format::{FormatLevelError, StoreFormat, check_members};
 use std::sync::Arc;
-use stentor_engine::{FormatLevel, MemberInfo};
+use stentor_engine::{ClusterMemberInfo, FormatLevel};
 use tokio_postgres::Error;
 
 /// Lease renewals queue behind a statement that waits for a lock on their table. So it times out soon, and is retried.
@@ -44,7 +44,7 @@ async fn set_level(
     // A joining member takes this lock too.
     transaction.query_one("SELECT version FROM cluster FOR UPDATE", &[]).await?;
     let rows = transaction.query("SELECT info FROM members", &[]).await?;
-    let members: Option<Vec<MemberInfo>> =
+    let members: Option<Vec<ClusterMemberInfo>> =
         rows.iter().map(|row| serde_json::from_str(row.try_get(0).ok()?).ok()).collect();
     let members = members.ok_or(StoreError::Corrupt("the record of a cluster member").into());
     if let Err(refusal) = members.and_then(|members| check_members(&members, level)) {

@@ -65,7 +65,7 @@ use session::{
 };
 use std::fmt;
 use std::sync::Arc;
-use stentor_engine::{FormatLevel, MemberId, RegistryRequest, RegistryResponse};
+use stentor_engine::{ClusterMemberId, FormatLevel, RegistryRequest, RegistryResponse};
 use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
 
@@ -119,7 +119,7 @@ impl PostgresStore {
         let mut session = PostgresSession::new(Arc::clone(&self.target), ConnectionPurpose::Lane)?;
         let taken = run_blocking(|| session.retry(self.target.retry_timeout, claim_standalone_lanes));
         let taken = taken.map_err(|error| self.database_error(&error))?;
-        let lane = LaneId { member: MemberId(register::STANDALONE_MEMBER_ID.unsigned_abs()), lane: 0 };
+        let lane = LaneId { member: ClusterMemberId(register::STANDALONE_MEMBER_ID.unsigned_abs()), lane: 0 };
         let moves = taken.map_err(PostgresOpenError::HasMembers)?;
         Ok(Box::new(PostgresLane::standalone(Arc::clone(&self.target), session, lane, moves)))
     }

@@ -8,8 +8,8 @@ use super::session::{DatabaseError, PostgresConnection, PostgresRetry, PostgresS
 use std::collections::BTreeMap;
 use std::time::Duration;
 use stentor_engine::{
-    ClusterMember, Epoch, MemberId, MemberInfo, RegistryRequest, RegistryResponse, RoutingTable,
-    RoutingTableChange, RoutingTableDiff, Slot, SlotOwner,
+    ClusterMember, ClusterMemberId, ClusterMemberInfo, Epoch, RegistryRequest, RegistryResponse,
+    RoutingTable, RoutingTableChange, RoutingTableDiff, Slot, SlotOwner,
 };
 use tokio_postgres::{Client, Error, Row, Transaction};
 
@@ -72,14 +72,14 @@ pub(super) fn handle_request(session: &mut PostgresSession, request: &RegistryRe
     }
 }
 
-async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegistryResponse, Error> {
+async fn join(client: &mut Client, info: &ClusterMemberInfo) -> Result<RegistryResponse, Error> {
     let transaction = client.transaction().await?;
     let row = transaction.query_one(VERSION, &[]).await?;
     let version: i64 = row.try_get::<_, i64>(0)? + 1;
     let member: i64 = row.try_get::<_, i64>(1)? + 1;
     let named = "SELECT id, lease FROM members WHERE name = $1";
     if let Some(row) = transaction.query_opt(named, &[&&*info.name]).await? {
-        let member = MemberId(unsigned(&row, 0)?);
+        let member = ClusterMemberId(unsigned(&row, 0)?);
         let counter = unsigned(&row, 1)?;
         transaction.rollback().await?;
         return Ok(RegistryResponse::NameInUse { member, counter });
@@ -96,10 +96,16 @@ async fn join(client: &mut Client, info: &MemberInfo) -> Result<RegistryResponse
     let count = "UPDATE cluster SET version = $1, last_member = $2";
     transaction.execute(count, &[&version, &member]).await?;
     transaction.commit().await?;
-    Ok(RegistryResponse::Joined { member: MemberId(member.unsigned_abs()), version: version.unsigned_abs() })
+    Ok(RegistryResponse::Joined {
+        member: ClusterMemberId(member.unsigned_abs()),
+        version: version.unsigned_abs(),
+    })
 }
 
-async fn renew(connection: &mut PostgresConnection, member: MemberId) -> Result<RegistryResponse, Error> {
+async fn renew(
+    connection: &mut PostgresConnection,
+    member: ClusterMemberId,
+) -> Result<RegistryResponse, Error> {
     let statement = connection.prepared(RENEW).await?;
     let (version, counters) = counters(&connection.client.query(&statement, &[&number(member.0)]).await?)?;
     let is_renewed = counters.iter().any(|(id, _)| *id == member);
@@ -113,7 +119,7 @@ async fn leases(connection: &mut PostgresConnection) -> Result<RegistryResponse,
 }
 
 /// The table's version and the counters, from the rows of [`LEASES`].
-fn counters(rows: &[Row]) -> Result<(u64, Vec<(MemberId, u64)>), Error> {
+fn counters(rows: &[Row]) -> Result<(u64, Vec<(ClusterMemberId, u64)>), Error> {
     let mut version = 0;
     let mut counters = Vec::new();
     for row in rows {
@@ -121,7 +127,7 @@ fn counters(rows: &[Row]) -> Result<(u64, Vec<(MemberId, u64)>), Error> {
         if let (Some(member), Some(lease)) =
             (row.try_get::<_, Option<i64>>(1)?, row.try_get::<_, Option<i64>>(2)?)
         {
-            counters.push((MemberId(member.unsigned_abs()), lease.unsigned_abs()));
+            counters.push((ClusterMemberId(member.unsigned_abs()), lease.unsigned_abs()));
         }
     }
     Ok((version, counters))
@@ -155,7 +161,9 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
     let mut members = BTreeMap::new();
     for ((id, info), is_draining) in ids.into_iter().zip(infos).zip(draining) {
         match serde_json::from_str(&info) {
-            Ok(info) => members.insert(MemberId(id.unsigned_abs()), ClusterMember { info, is_draining }),
+            Ok(info) => {
+                members.insert(ClusterMemberId(id.unsigned_abs()), ClusterMember { info, is_draining })
+            }
             Err(error) => {
                 return Ok(Err(format!(
                     "the record of cluster member {id} cannot be read: {error}. Check that all cluster \
@@ -169,7 +177,7 @@ fn parts(row: &Row) -> Result<Result<RoutingTableDiff, String>, Error> {
     let epochs: Vec<i64> = row.try_get(6)?;
     let slots = numbers.into_iter().zip(owners).zip(epochs).filter_map(|((number, member), epoch)| {
         let slot = u16::try_from(number).ok().and_then(Slot::new)?;
-        let member = Some(MemberId(member.unsigned_abs()));
+        let member = Some(ClusterMemberId(member.unsigned_abs()));
         let epoch = Epoch(epoch.unsigned_abs());
         Some((slot, SlotOwner { member, epoch }))
     });
@@ -213,13 +221,16 @@ async fn change(client: &mut Client, change: &RoutingTableChange) -> Result<Regi
 
 /// Checks that these leases are unchanged, and locks them. A renewal then waits. Afterwards it finds no lease, or
 /// succeeds.
-async fn are_unchanged(transaction: &Transaction<'_>, counters: &[(MemberId, u64)]) -> Result<bool, Error> {
+async fn are_unchanged(
+    transaction: &Transaction<'_>,
+    counters: &[(ClusterMemberId, u64)],
+) -> Result<bool, Error> {
     let ids: Vec<i64> = counters.iter().map(|(member, _)| number(member.0)).collect();
     let locked = "SELECT id, lease FROM members WHERE id = ANY ($1) ORDER BY id FOR UPDATE";
     let mut leases = BTreeMap::new();
     if !ids.is_empty() {
         for row in transaction.query(locked, &[&ids]).await? {
-            leases.insert(MemberId(unsigned(&row, 0)?), unsigned(&row, 1)?);
+            leases.insert(ClusterMemberId(unsigned(&row, 0)?), unsigned(&row, 1)?);
         }
     }
     Ok(counters.iter().all(|(member, counter)| leases.get(member) == Some(counter)))
@@ -228,7 +239,7 @@ async fn are_unchanged(transaction: &Transaction<'_>, counters: &[(MemberId, u64
 /// Moves slots at this version of the table. It locks the lanes first, so no batch in flight has seen the old owners.
 async fn move_slots(
     transaction: &Transaction<'_>,
-    moves: &[(Slot, MemberId)],
+    moves: &[(Slot, ClusterMemberId)],
     removed: &[i64],
     version: u64,
 ) -> Result<(), Error> {

@@ -7,7 +7,7 @@ use crate::migrations::{execute, of_version_1, on_tables};
 use crate::postgres::PostgresTestServer;
 use std::sync::Arc;
 use stentor_engine::{
-    FormatLevel, FormatLevelRange, MemberInfo, RegistryRequest, RegistryResponse, RoutingTableChange,
+    ClusterMemberInfo, FormatLevel, FormatLevelRange, RegistryRequest, RegistryResponse, RoutingTableChange,
 };
 use stentor_store::postgres::PostgresStore;
 use stentor_store::{
@@ -79,7 +79,7 @@ fn check_old_member_blocks_level(engines: Engines, before: FormatLevel, after: F
         format.set_level(before).unwrap();
         let [_, old] = [("new", FormatLevel::READABLE), ("old", FormatLevelRange(FormatLevel::V1, before))]
             .map(|(name, levels)| {
-                match fixture.request(RegistryRequest::Join(MemberInfo { levels, ..info(name) })) {
+                match fixture.request(RegistryRequest::Join(ClusterMemberInfo { levels, ..info(name) })) {
                     RegistryResponse::Joined { member, .. } => member,
                     reply => panic!("{}: {reply:?}", fixture.name),
                 }

@@ -3,8 +3,8 @@
 use crate::engines::{append, set, user};
 use std::cell::Cell;
 use stentor_engine::{
-    CommitError, EntityKey, Epoch, MemberId, MemberInfo, QueryResult, RegistryRequest, RegistryResponse,
-    RoutingTable, RoutingTableChange, Slot, StoreQuery, WriteBatch, WriteSet,
+    ClusterMemberId, ClusterMemberInfo, CommitError, EntityKey, Epoch, QueryResult, RegistryRequest,
+    RegistryResponse, RoutingTable, RoutingTableChange, Slot, StoreQuery, WriteBatch, WriteSet,
 };
 use stentor_store::{LaneId, SharedStore, StoreBackend};
 
@@ -29,7 +29,7 @@ impl SharedStoreFixture {
         assert_eq!(self.request(request.clone()), expected, "{}: {request:?}", self.name);
     }
 
-    pub(crate) fn join(&mut self, name: &str) -> MemberId {
+    pub(crate) fn join(&mut self, name: &str) -> ClusterMemberId {
         match self.request(RegistryRequest::Join(info(name))) {
             RegistryResponse::Joined { member, .. } => member,
             reply => panic!("{}: {name}: {reply:?}", self.name),
@@ -51,17 +51,17 @@ impl SharedStoreFixture {
     }
 
     /// Gives slots to a member.
-    pub(crate) fn assign_slots(&mut self, to: MemberId, slots: impl IntoIterator<Item = Slot>) {
+    pub(crate) fn assign_slots(&mut self, to: ClusterMemberId, slots: impl IntoIterator<Item = Slot>) {
         let moves = slots.into_iter().map(|slot| (slot, to)).collect();
         self.change(RoutingTableChange { moves, ..RoutingTableChange::default() });
     }
 
-    pub(crate) fn lane(&self, member: MemberId) -> TestLane {
+    pub(crate) fn lane(&self, member: ClusterMemberId) -> TestLane {
         TestLane { backend: self.shared.backend(LaneId { member, lane: LANE.get() }).unwrap(), number: 0 }
     }
 
     /// Joins a member that owns every slot in epoch 1.
-    pub(crate) fn only_member(&mut self) -> (MemberId, TestLane) {
+    pub(crate) fn only_member(&mut self) -> (ClusterMemberId, TestLane) {
         let member = self.join("one");
         self.assign_slots(member, Slot::all());
         (member, self.lane(member))
@@ -87,8 +87,8 @@ impl TestLane {
     }
 }
 
-pub(crate) fn info(name: &str) -> MemberInfo {
-    MemberInfo {
+pub(crate) fn info(name: &str) -> ClusterMemberInfo {
+    ClusterMemberInfo {
         name: name.into(),
         link: "127.0.0.1:7000".parse().unwrap(),
         gossip: "[::1]:7001".parse().unwrap(),

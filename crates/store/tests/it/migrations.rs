@@ -4,8 +4,8 @@ use crate::engines::{ROSTER, after, append, is_log, is_record, is_tail, put, rec
 use crate::members::{SharedStoreFixture, entry, info, romeo, slot};
 use crate::postgres::PostgresTestServer;
 use stentor_engine::{
-    ClusterMember, CommitError, Epoch, MemberId, Precondition, RegistryRequest, RegistryResponse, SlotOwner,
-    StoreQuery, WriteBatch,
+    ClusterMember, ClusterMemberId, CommitError, Epoch, Precondition, RegistryRequest, RegistryResponse,
+    SlotOwner, StoreQuery, WriteBatch,
 };
 use stentor_store::postgres::{PostgresConfig, PostgresOpenError, PostgresStore};
 use tokio_postgres::{NoTls, Row};
@@ -139,8 +139,8 @@ fn members_keep_their_slots_leases_and_lanes() {
     let refused = postgres.claim("montague").unwrap_err();
     assert!(matches!(&refused, PostgresOpenError::OtherCluster(name) if name == "capulet"), "{refused}");
 
-    let one = MemberId(1);
-    let two = MemberId(2);
+    let one = ClusterMemberId(1);
+    let two = ClusterMemberId(2);
     let shared = Box::new(postgres.clone());
     let other = Box::new(postgres);
     let mut fixture = SharedStoreFixture { name: "version 1", shared, other };
@@ -170,7 +170,7 @@ fn members_keep_their_slots_leases_and_lanes() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 3)]), []);
     assert_eq!(fixture.lane(two).commit(vec![entry(&juliet, 2, 1)]), []);
     let three = fixture.join("three");
-    assert_eq!(three, MemberId(3));
+    assert_eq!(three, ClusterMemberId(3));
 }
 
 #[test]

@@ -7,8 +7,8 @@ use crate::members::*;
 use crate::mongo;
 use crate::postgres::PostgresTestServer;
 use stentor_engine::{
-    ClusterMember, CommitError, EntityKey, Epoch, MemberId, Precondition, RegistryRequest, RegistryResponse,
-    RoutingTable, RoutingTableChange, Slot, SlotOwner, WriteBatch, WriteSet,
+    ClusterMember, ClusterMemberId, CommitError, EntityKey, Epoch, Precondition, RegistryRequest,
+    RegistryResponse, RoutingTable, RoutingTableChange, Slot, SlotOwner, WriteBatch, WriteSet,
 };
 use stentor_store::MemoryBackend;
 
@@ -97,7 +97,7 @@ test_each_engine!(in_another_lane);
 fn empty_store(fixture: &mut SharedStoreFixture) {
     fixture.check(RegistryRequest::Table, RegistryResponse::Table(RoutingTable::empty()));
     fixture.check(RegistryRequest::Leases, RegistryResponse::Leases { version: 0, counters: vec![] });
-    fixture.check(RegistryRequest::Renew(MemberId(1)), RegistryResponse::Fenced);
+    fixture.check(RegistryRequest::Renew(ClusterMemberId(1)), RegistryResponse::Fenced);
 }
 
 fn joining(fixture: &mut SharedStoreFixture) {
@@ -173,7 +173,7 @@ fn renewed_meanwhile(fixture: &mut SharedStoreFixture) {
         moves: vec![(slot(1), two)],
         ..RoutingTableChange::default()
     };
-    for (member, counter) in [(one, 1), (one, 3), (MemberId(one.0 + 99), 1)] {
+    for (member, counter) in [(one, 1), (one, 3), (ClusterMemberId(one.0 + 99), 1)] {
         let change = RegistryRequest::Change(fence(member, counter));
         fixture.check(change, RegistryResponse::Stale { version: 3 });
     }
@@ -216,8 +216,10 @@ fn draining(fixture: &mut SharedStoreFixture) {
     let two = fixture.join("two");
     fixture.change(RoutingTableChange { draining: Some(one), ..RoutingTableChange::default() });
     // A member that does not exist cannot be marked as draining.
-    fixture
-        .change(RoutingTableChange { draining: Some(MemberId(two.0 + 1)), ..RoutingTableChange::default() });
+    fixture.change(RoutingTableChange {
+        draining: Some(ClusterMemberId(two.0 + 1)),
+        ..RoutingTableChange::default()
+    });
     let table = fixture.table();
     assert!(table.member(one).unwrap().is_draining && !table.member(two).unwrap().is_draining);
     fixture.check(
@@ -389,7 +391,7 @@ fn fencing(fixture: &mut SharedStoreFixture) {
 
 fn unknown_members(fixture: &mut SharedStoreFixture) {
     fixture.only_member();
-    let mut lane = fixture.lane(MemberId(1_000_000));
+    let mut lane = fixture.lane(ClusterMemberId(1_000_000));
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), [(romeo(), CommitError::Fenced)]);
     assert_eq!(lane.tail(&romeo()), 0);
 }

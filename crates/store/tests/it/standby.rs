@@ -4,8 +4,8 @@
 use crate::members::{TestLane, entry, info, romeo};
 use crate::postgres::{PostgresTestServer, SqlClient, until};
 use stentor_engine::{
-    CommitError, LogId, MemberId, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange, Slot,
-    StoreQuery,
+    ClusterMemberId, CommitError, LogId, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange,
+    Slot, StoreQuery,
 };
 use stentor_store::postgres::{DurabilitySettings, PostgresConfig, PostgresStore, old_primaries};
 use stentor_store::{ClusterRegister, LaneId, SharedStore, StoreFailure, StoreReader};
@@ -119,7 +119,7 @@ fn complete_standby_continues_the_lane() {
 }
 
 /// Joins a member, and gives it all slots.
-fn join(postgres: &mut PostgresStore, name: &str) -> MemberId {
+fn join(postgres: &mut PostgresStore, name: &str) -> ClusterMemberId {
     let RegistryResponse::Joined { member, version } = postgres.request(&RegistryRequest::Join(info(name)))
     else {
         panic!("{name} does not join")

@@ -28,7 +28,7 @@ pub const INITIAL_CA_FOLDER: &str = "members";
 pub struct TestCluster {
     program: PathBuf,
     files: certificate::CertificateFiles,
-    members: Vec<TestMember>,
+    members: Vec<TestClusterMember>,
     database: TestDatabase,
     standby: Option<TestDatabase>,
     /// The settings for the federation with other servers.
@@ -37,7 +37,7 @@ pub struct TestCluster {
     folder: TempDir,
 }
 
-struct TestMember {
+struct TestClusterMember {
     name: &'static str,
     listeners: ClientPorts,
     http: SocketAddr,
@@ -67,7 +67,7 @@ impl TestCluster {
         let path = folder.path();
         let files = certificate::create(path).map_err(|e| e.to_string())?;
         write_private(&path.join("password"), &database.password);
-        let member = |name: &'static str| -> Result<TestMember, String> {
+        let member = |name: &'static str| -> Result<TestClusterMember, String> {
             let folder = path.join(name);
             fs::create_dir(&folder).map_err(|e| e.to_string())?;
             let client_ports = ClientPorts::free().map_err(|e| e.to_string())?;
@@ -75,7 +75,7 @@ impl TestCluster {
             let web = free_address().map_err(|e| e.to_string())?;
             let proxy = FaultProxy::start(database.address).map_err(|e| e.to_string())?;
             let log = folder.join("log");
-            Ok(TestMember {
+            Ok(TestClusterMember {
                 name,
                 listeners: client_ports,
                 http,
@@ -232,11 +232,11 @@ impl TestCluster {
         Ok(())
     }
 
-    fn member(&self, name: &str) -> &TestMember {
+    fn member(&self, name: &str) -> &TestClusterMember {
         self.members.iter().find(|member| member.name == name).expect("it is one of those that were named")
     }
 
-    fn member_mut(&mut self, name: &str) -> &mut TestMember {
+    fn member_mut(&mut self, name: &str) -> &mut TestClusterMember {
         self.members
             .iter_mut()
             .find(|member| member.name == name)

@@ -6,7 +6,7 @@ use crate::cast::{Domain, Person};
 use crate::channels::Output;
 use serde_json::{Value, json};
 use stentor_engine::{
-    EntityCommand, EntityEvent, EntityKey, FromSession, MemberId, PeerCommand, PeerEvent, SessionKey,
+    ClusterMemberId, EntityCommand, EntityEvent, EntityKey, FromSession, PeerCommand, PeerEvent, SessionKey,
 };
 use stentor_entity_core::InboundDispatch;
 use stentor_entity_core::protocol::InternalElement;
@@ -17,7 +17,7 @@ use stentor_xmpp::{IqType, Stanza, ns};
 
 impl Driver {
     pub(super) fn connect_component(&mut self) {
-        let session = SessionKey { member: MemberId(9), arbiter: 0, serial: 9 };
+        let session = SessionKey { member: ClusterMemberId(9), arbiter: 0, serial: 9 };
         let bind = FromSession::Bind { resource: "component".into(), peer: None };
         self.scenario
             .dispatch(EntityKey::Domain(bare(Domain::Bridge.name())), EntityEvent::Session(session, bind));

@@ -11,7 +11,7 @@ use stentor_entity_core::account_model::status::AccountStatus;
 use stentor_entity_core::account_model::{
     DISABLED, DisableCause, DisabledBy, DisabledRecord, ExternalIdentity,
 };
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_entity_core::protocol::accounts::AccountState;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
@@ -26,8 +26,8 @@ impl User {
     }
 
     /// The state of the account's memberships of groups.
-    pub(crate) fn member_state(&self) -> MemberState {
-        MemberState::of_account(self.disabled.as_deref())
+    pub(crate) fn member_state(&self) -> GroupMemberState {
+        GroupMemberState::of_account(self.disabled.as_deref())
     }
 
     /// Stores the record that disables the account, or removes it.

@@ -9,7 +9,7 @@ use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use core::net::IpAddr;
 use stentor_engine::{
-    Effects, FromSession, InjectedBugs, MemberId, Now, ResumedStream, SessionKey, StreamEnd, StreamId,
+    ClusterMemberId, Effects, FromSession, InjectedBugs, Now, ResumedStream, SessionKey, StreamEnd, StreamId,
     ToSession,
 };
 use stentor_entity_core::account_model::collection::STREAMS;
@@ -334,7 +334,7 @@ impl User {
     pub(crate) fn on_member_lost(
         &mut self,
         now: Now,
-        member: MemberId,
+        member: ClusterMemberId,
         was_previous_owner: bool,
         effects: &mut Effects,
     ) {

@@ -2,11 +2,11 @@
 
 use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX, MoveStep, move_order};
 
-use super::{MemberPlan, PlannedGroup, PlannedPerson};
+use super::{GroupMemberPlan, PlannedGroup, PlannedPerson};
 use crate::operations::restrictions::wait_for_restriction;
 use crate::{AdminContext, OperationResult};
 
-impl MemberPlan {
+impl GroupMemberPlan {
     /// Changes each group at most twice.
     pub(in crate::operations) async fn apply(&self, context: &AdminContext) -> OperationResult<()> {
         self.check_sizes()?;

@@ -9,7 +9,7 @@ mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entity_core::groups::{MemberState, NewGroupMember, StoredGroup};
+use stentor_entity_core::groups::{GroupMemberState, NewGroupMember, StoredGroup};
 use stentor_xmpp::BareJid;
 
 use super::group_names::group_address;
@@ -21,7 +21,7 @@ pub(super) enum PlannedPerson {
     /// An account that was read already.
     Known(NewGroupMember),
     /// The username of an account that may not exist yet, and the state that the operation leaves it in.
-    Listed(String, MemberState),
+    Listed(String, GroupMemberState),
     /// The username or the invitation's id of somebody without an account. Only the warnings concern them.
     Invited(String),
 }
@@ -38,17 +38,17 @@ impl PlannedPerson {
         BareJid::new(Some(self.username()), domain).map_err(ControlError::unexpected)
     }
 
-    fn state(&self) -> MemberState {
+    fn state(&self) -> GroupMemberState {
         match self {
             Self::Known(member) => member.state,
             Self::Listed(_, state) => *state,
-            Self::Invited(_) => MemberState::Active,
+            Self::Invited(_) => GroupMemberState::Active,
         }
     }
 }
 
 /// The ids of a person's groups before and after a change. Groups that are in neither set stay as they are.
-pub(super) struct MemberChange {
+pub(super) struct PlannedGroupChange {
     pub(super) person: PlannedPerson,
     pub(super) before: BTreeSet<String>,
     pub(super) after: BTreeSet<String>,
@@ -59,7 +59,7 @@ pub(super) fn ids<'a>(groups: impl IntoIterator<Item = &'a BareJid>) -> BTreeSet
     groups.into_iter().filter_map(BareJid::local).map(str::to_owned).collect()
 }
 
-impl MemberChange {
+impl PlannedGroupChange {
     pub(super) fn joining(person: PlannedPerson, group: &BareJid) -> Self {
         Self { person, before: BTreeSet::new(), after: ids([group]) }
     }
@@ -71,9 +71,9 @@ impl MemberChange {
 
 /// The planned changes of the members of one domain's groups.
 #[derive(Default)]
-pub(super) struct MemberPlan {
+pub(super) struct GroupMemberPlan {
     domain: String,
-    changes: Vec<MemberChange>,
+    changes: Vec<PlannedGroupChange>,
     /// Each group that the changes name, by id.
     groups: BTreeMap<String, PlannedGroup>,
 }
@@ -88,21 +88,21 @@ struct PlannedGroup {
     /// The usernames of the members that are removed.
     leaving: BTreeSet<String>,
     /// The state of each person of the plan who is in the group afterwards, or invited to it.
-    staying: BTreeMap<String, MemberState>,
+    staying: BTreeMap<String, GroupMemberState>,
     /// True if somebody joins it, is invited to it, or is no longer dormant.
     is_growing: bool,
 }
 
 impl PlannedGroup {
     /// The state of each person who is in the group afterwards.
-    fn states_after(&self) -> impl Iterator<Item = MemberState> {
+    fn states_after(&self) -> impl Iterator<Item = GroupMemberState> {
         let untouched = self.stored.members().filter(|(username, _)| {
             !self.leaving.contains(*username) && !self.staying.contains_key(*username)
         });
         untouched.map(|(_, member)| member.state).chain(self.staying.values().copied())
     }
 
-    fn add_change(&mut self, id: &str, index: usize, change: &MemberChange) {
+    fn add_change(&mut self, id: &str, index: usize, change: &PlannedGroupChange) {
         let username = change.person.username();
         let member = self.stored.member(username);
         if !change.after.contains(id) {
@@ -123,11 +123,11 @@ impl PlannedGroup {
     }
 }
 
-impl MemberPlan {
+impl GroupMemberPlan {
     pub(super) async fn new(
         context: &AdminContext,
         domain: &str,
-        changes: Vec<MemberChange>,
+        changes: Vec<PlannedGroupChange>,
     ) -> OperationResult<Self> {
         let named: BTreeSet<&String> =
             changes.iter().flat_map(|change| change.before.union(&change.after)).collect();

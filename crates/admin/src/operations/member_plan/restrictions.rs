@@ -10,7 +10,7 @@ use stentor_entity_core::protocol::groups::GroupMembership;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
-use super::{MemberChange, MemberPlan};
+use super::{GroupMemberPlan, PlannedGroupChange};
 use crate::cli::plural;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::operations::consequences::{Cohort, Consequence, ConsequenceKind};
@@ -52,7 +52,7 @@ fn with_beginning_warning(beginning: Consequence) -> Consequence {
     Consequence { warning: Some(warning), ..beginning }
 }
 
-impl MemberPlan {
+impl GroupMemberPlan {
     /// The restrictions that end, and those that begin.
     pub(in crate::operations) async fn restriction_changes(
         &self,
@@ -112,7 +112,7 @@ impl MemberPlan {
         Ok(restricted)
     }
 
-    fn changes_where(&self, predicate: impl Fn(&MemberChange) -> bool) -> Vec<&MemberChange> {
+    fn changes_where(&self, predicate: impl Fn(&PlannedGroupChange) -> bool) -> Vec<&PlannedGroupChange> {
         self.changes.iter().filter(|change| predicate(change)).collect()
     }
 
@@ -127,7 +127,7 @@ impl MemberPlan {
     }
 
     /// The names of the restricted groups among `ids`, and the address of the change's person.
-    fn labelled(&self, change: &MemberChange, ids: &BTreeSet<String>) -> (Option<String>, String) {
+    fn labelled(&self, change: &PlannedGroupChange, ids: &BTreeSet<String>) -> (Option<String>, String) {
         let names: Vec<&str> = self.restricted_names(ids).collect();
         (Some(names.join(", ")), format!("{}@{}", change.person.username(), self.domain))
     }
@@ -136,7 +136,7 @@ impl MemberPlan {
     async fn known_groups(
         &self,
         context: &AdminContext,
-        changes: &[&MemberChange],
+        changes: &[&PlannedGroupChange],
     ) -> OperationResult<Vec<KnownGroups>> {
         let mut all = Vec::new();
         for batch in changes.chunks(WALK_PAGE_SIZE) {

@@ -1,9 +1,9 @@
 //! The consequences of a plan that its author may not expect.
 
-use stentor_entity_core::groups::{CONTACTS_MAX, MEMBERS_MAX, MemberState};
+use stentor_entity_core::groups::{CONTACTS_MAX, GroupMemberState, MEMBERS_MAX};
 use stentor_xmpp::BareJid;
 
-use super::{MemberPlan, PlannedGroup};
+use super::{GroupMemberPlan, PlannedGroup};
 use crate::operations::consequences::warnings_of;
 use crate::operations::owned_rooms::owners_of;
 use crate::{AdminContext, ControlError, OperationResult};
@@ -18,7 +18,7 @@ fn size_warning(name: &str, size: usize) -> Option<String> {
     })
 }
 
-impl MemberPlan {
+impl GroupMemberPlan {
     /// All warnings.
     pub(in crate::operations) async fn warnings(
         &self,
@@ -60,7 +60,10 @@ impl MemberPlan {
     pub(in crate::operations) fn size_warnings(&self) -> Vec<String> {
         let growing = self.groups.values().filter(|group| group.is_growing);
         let warning = |group: &PlannedGroup| {
-            size_warning(&group.stored.head.name, group.states_after().filter(MemberState::is_active).count())
+            size_warning(
+                &group.stored.head.name,
+                group.states_after().filter(GroupMemberState::is_active).count(),
+            )
         };
         growing.filter_map(warning).collect()
     }

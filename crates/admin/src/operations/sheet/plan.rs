@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use futures_util::future::try_join_all;
 use stentor_config::RegistrationPolicy;
-use stentor_entity_core::groups::MemberState;
+use stentor_entity_core::groups::GroupMemberState;
 use stentor_jobs::health::summarize_names;
 
 use super::current::{CurrentPeople, CurrentPerson};
@@ -19,7 +19,7 @@ use crate::operations::account_sheet::AccountSheet;
 use crate::operations::consequences::{Consequence, ConsequenceKind};
 use crate::operations::enabling;
 use crate::operations::invitations::check_name_registrable;
-use crate::operations::member_plan::{MemberChange, MemberPlan, PlannedPerson};
+use crate::operations::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use crate::operations::users::spelling_warning;
 use crate::{AdminContext, Caller, ControlErrorKind, OperationResult};
 
@@ -32,7 +32,7 @@ pub(super) struct SheetPlan<'a> {
     /// The disabled people to enable.
     pub(super) returning: Vec<&'a CurrentPerson>,
     /// The changes of the groups' members.
-    pub(super) members: MemberPlan,
+    pub(super) members: GroupMemberPlan,
     /// The names of the groups to create, by id.
     pub(super) new_groups: BTreeMap<String, String>,
     rules: SignupRules,
@@ -87,7 +87,7 @@ impl<'a> SheetPlan<'a> {
             changed: Vec::new(),
             missing: Vec::new(),
             returning: Vec::new(),
-            members: MemberPlan::default(),
+            members: GroupMemberPlan::default(),
             options,
             new_groups: BTreeMap::new(),
             rules: SignupRules::of_domain(context, current.host.as_str()),
@@ -137,7 +137,8 @@ impl<'a> SheetPlan<'a> {
         let absent = absent.map(|(_, person)| person).filter(|person| !person.is_disabled()).collect();
         plan.choose_missing(context, absent).await?;
         plan.warn_about_missing(current);
-        plan.members = MemberPlan::new(context, current.host.as_str(), plan.member_changes(current)).await?;
+        plan.members =
+            GroupMemberPlan::new(context, current.host.as_str(), plan.member_changes(current)).await?;
         plan.members.name_new_groups(&plan.new_groups);
         plan.members.check_sizes()?;
         plan.consequences.extend(plan.members.restriction_changes(context).await?);
@@ -357,8 +358,8 @@ impl<'a> SheetPlan<'a> {
     }
 
     /// The people whose groups or states the file changes, and the other invited ones, who count for a group's size.
-    fn member_changes(&self, current: &CurrentPeople) -> Vec<MemberChange> {
-        let keeping = |known: &CurrentPerson, person| MemberChange {
+    fn member_changes(&self, current: &CurrentPeople) -> Vec<PlannedGroupChange> {
+        let keeping = |known: &CurrentPerson, person| PlannedGroupChange {
             person,
             before: known.groups.clone(),
             after: known.groups.clone(),
@@ -374,7 +375,7 @@ impl<'a> SheetPlan<'a> {
             } else {
                 changes.insert(
                     username(known),
-                    keeping(known, PlannedPerson::Listed(username(known), MemberState::Disabled)),
+                    keeping(known, PlannedPerson::Listed(username(known), GroupMemberState::Disabled)),
                 );
             }
         }
@@ -385,14 +386,14 @@ impl<'a> SheetPlan<'a> {
             let person = if self.is_invited(listed) {
                 PlannedPerson::Invited(name.clone())
             } else if stays_disabled {
-                PlannedPerson::Listed(name.clone(), MemberState::Disabled)
+                PlannedPerson::Listed(name.clone(), GroupMemberState::Disabled)
             } else {
-                PlannedPerson::Listed(name.clone(), MemberState::Active)
+                PlannedPerson::Listed(name.clone(), GroupMemberState::Active)
             };
             let before = listed.current.map(|known| known.groups.clone()).unwrap_or_default();
             changes.insert(
                 name,
-                MemberChange { person, before, after: listed.groups.iter().cloned().collect() },
+                PlannedGroupChange { person, before, after: listed.groups.iter().cloned().collect() },
             );
         }
         changes.into_values().collect()

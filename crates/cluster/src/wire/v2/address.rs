@@ -4,7 +4,7 @@ use super::super::codec::FrameReader;
 use crate::wire::{self, WireError};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, Epoch, MemberId, SessionKey, Slot};
+use stentor_engine::{ClusterMemberId, EntityKey, Epoch, SessionKey, Slot};
 use stentor_xmpp::Jid;
 
 /// The sender is the member itself.
@@ -70,7 +70,7 @@ pub(super) fn session(SessionKey { member, arbiter, serial }: SessionKey) -> Wir
 
 impl From<WireSessionKey> for SessionKey {
     fn from(WireSessionKey { member, arbiter, serial }: WireSessionKey) -> Self {
-        Self { member: MemberId(member), arbiter, serial }
+        Self { member: ClusterMemberId(member), arbiter, serial }
     }
 }
 

@@ -5,7 +5,7 @@ use super::super::handshake::ControlFrame;
 use super::kind;
 use crate::wire::{self, EncodedFrame, HandshakeError, ReceivedCounts, WireError, WireVersion};
 use serde::{Deserialize, Serialize};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 #[derive(Serialize, Deserialize)]
 struct WireHello<'a> {
@@ -92,8 +92,8 @@ fn put_hello(hello: &wire::LinkHello, writer: &mut FrameWriter) {
 
 fn get_hello(reader: &mut FrameReader<'_>) -> Result<wire::LinkHello, WireError> {
     let WireHello { lowest, highest, cluster, from, to, name, events, responses } = reader.get()?;
-    let from = MemberId(from);
-    let to = MemberId(to);
+    let from = ClusterMemberId(from);
+    let to = ClusterMemberId(to);
     let received = ReceivedCounts { events, responses };
     Ok(wire::LinkHello { wire: (lowest, highest), cluster, from, to, name: name.into(), received })
 }
@@ -114,7 +114,7 @@ fn encode_refusal(error: HandshakeError) -> WireRefusal {
 fn refusal(wire_refusal: &WireRefusal) -> Result<HandshakeError, WireError> {
     Ok(match wire_refusal.reason {
         OTHER_CLUSTER => HandshakeError::OtherCluster,
-        OTHER_MEMBER => HandshakeError::OtherMember(MemberId(wire_refusal.member)),
+        OTHER_MEMBER => HandshakeError::OtherMember(ClusterMemberId(wire_refusal.member)),
         UNKNOWN_MEMBER => HandshakeError::UnknownMember,
         NO_VERSION => HandshakeError::NoVersion((wire_refusal.lowest, wire_refusal.highest)),
         OTHER_HISTORY => HandshakeError::OtherHistory,

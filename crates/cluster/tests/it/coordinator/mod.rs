@@ -8,7 +8,7 @@ mod register;
 mod world;
 
 use process::info;
-use stentor_cluster::MembershipEnd;
+use stentor_cluster::ClusterMembershipEnd;
 use stentor_cluster::limits::{FENCE_TIMEOUT_MS, RENEW_INTERVAL_MS, UNREACHABLE_TIMEOUT_MS};
 use stentor_engine::{RegistryRequest, RoutingTableChange, Slot};
 use world::{CoordinatorHarness, StoreHealth};
@@ -212,13 +212,14 @@ fn drained_member_leaves_without_slots() {
     for other in &harness.processes[1..] {
         assert_eq!(other.table.slots_of(id).count(), 0, "nobody sends it anything more");
     }
-    harness.until("it has left", |harness| harness.processes[0].ending == Some(MembershipEnd::Left));
+    harness.until("it has left", |harness| harness.processes[0].ending == Some(ClusterMembershipEnd::Left));
     harness.until("the others have their share", CoordinatorHarness::is_settled);
     // The remaining members leave too. Then a new one starts, and gets all slots.
     for at in [1, 2] {
         let clock = harness.processes[at].clock(harness.now);
         harness.processes[at].coordinator.drain(clock);
-        harness.until("it has left", |harness| harness.processes[at].ending == Some(MembershipEnd::Left));
+        harness
+            .until("it has left", |harness| harness.processes[at].ending == Some(ClusterMembershipEnd::Left));
     }
     assert!(harness.register.table.members().is_empty());
     harness.start("d");
@@ -256,7 +257,7 @@ fn take_over_beside_unreachable_member(seed: u64) {
     let clock = harness.processes[1].clock(harness.now);
     harness.processes[1].coordinator.drain(clock);
     let began = harness.now;
-    harness.until("it has left", |harness| harness.processes[1].ending == Some(MembershipEnd::Left));
+    harness.until("it has left", |harness| harness.processes[1].ending == Some(ClusterMembershipEnd::Left));
     harness.check(harness.now - began < 8_000, || format!("to leave took {} ms", harness.now - began));
 }
 
@@ -309,18 +310,23 @@ fn refused_member_reports_the_reason() {
     let version = world.register.table.version();
     let named = |name: &str| info(name);
     let expected = [
-        (named("a"), MembershipEnd::NameInUse { name: "a".into() }),
+        (named("a"), ClusterMembershipEnd::NameInUse { name: "a".into() }),
         (
-            stentor_engine::MemberInfo { settings_digest: 8, ..named("c") },
-            MembershipEnd::SettingsDiffer {
+            stentor_engine::ClusterMemberInfo { settings_digest: 8, ..named("c") },
+            ClusterMembershipEnd::SettingsDiffer {
                 name: "c".into(),
                 other: "a".into(),
                 theirs: named("a").settings_digest,
             },
         ),
         (
-            stentor_engine::MemberInfo { wire_versions: (2, 3), ..named("c") },
-            MembershipEnd::WireDiffers { name: "c".into(), ours: (2, 3), other: "a".into(), theirs: (1, 1) },
+            stentor_engine::ClusterMemberInfo { wire_versions: (2, 3), ..named("c") },
+            ClusterMembershipEnd::WireDiffers {
+                name: "c".into(),
+                ours: (2, 3),
+                other: "a".into(),
+                theirs: (1, 1),
+            },
         ),
     ];
     for (info, membership_end) in expected {
@@ -339,6 +345,9 @@ fn settings_of_dead_members_do_not_matter() {
     harness.kill(1);
     let at = harness.start("c");
     harness.processes[at].coordinator =
-        stentor_cluster::SlotCoordinator::new(stentor_engine::MemberInfo { settings_digest: 8, ..info("c") });
+        stentor_cluster::SlotCoordinator::new(stentor_engine::ClusterMemberInfo {
+            settings_digest: 8,
+            ..info("c")
+        });
     harness.until("it has all", CoordinatorHarness::is_settled);
 }

@@ -3,12 +3,12 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use stentor_cluster::{MembershipEnd, SlotCoordinator};
-use stentor_engine::{MemberId, MemberInfo, RoutingTable, Slot};
+use stentor_cluster::{ClusterMembershipEnd, SlotCoordinator};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, RoutingTable, Slot};
 
-pub(crate) fn info(name: &str) -> MemberInfo {
+pub(crate) fn info(name: &str) -> ClusterMemberInfo {
     let address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
-    MemberInfo {
+    ClusterMemberInfo {
         name: name.into(),
         link: address,
         gossip: address,
@@ -20,7 +20,7 @@ pub(crate) fn info(name: &str) -> MemberInfo {
 }
 
 pub(crate) struct CoordinatorProcess {
-    pub(crate) info: MemberInfo,
+    pub(crate) info: ClusterMemberInfo,
     pub(crate) coordinator: SlotCoordinator,
     /// The clock of this process: its start value, and its speed in thousandths.
     pub(crate) offset: u64,
@@ -30,13 +30,13 @@ pub(crate) struct CoordinatorProcess {
     pub(crate) is_dead: bool,
     /// No other member can link with it.
     pub(crate) is_isolated: bool,
-    pub(crate) ending: Option<MembershipEnd>,
-    pub(crate) id: Option<MemberId>,
+    pub(crate) ending: Option<ClusterMembershipEnd>,
+    pub(crate) id: Option<ClusterMemberId>,
     pub(crate) joined_by: u64,
     pub(crate) table: Arc<RoutingTable>,
     pub(crate) handed_over: u64,
     /// The members without a link, each with the time since when, by our clock.
-    pub(crate) unlinked: BTreeMap<MemberId, u64>,
+    pub(crate) unlinked: BTreeMap<ClusterMemberId, u64>,
     /// Our slots that are still being handed over, with the time at which that began, by our clock.
     pub(crate) gathering: BTreeMap<Slot, u64>,
     pub(crate) quiescing: BTreeSet<Slot>,
@@ -46,7 +46,7 @@ pub(crate) struct CoordinatorProcess {
 }
 
 impl CoordinatorProcess {
-    pub(crate) fn new(info: MemberInfo, offset: u64, rate: u64) -> Self {
+    pub(crate) fn new(info: ClusterMemberInfo, offset: u64, rate: u64) -> Self {
         Self {
             coordinator: SlotCoordinator::new(info.clone()),
             info,

@@ -1,12 +1,12 @@
 //! The register as a store keeps it, in memory.
 
 use std::collections::BTreeMap;
-use stentor_engine::{MemberId, RegistryRequest, RegistryResponse, RoutingTable, Slot};
+use stentor_engine::{ClusterMemberId, RegistryRequest, RegistryResponse, RoutingTable, Slot};
 
 #[derive(Clone)]
 pub(crate) struct MemoryRegister {
     pub(crate) table: RoutingTable,
-    pub(crate) counters: BTreeMap<MemberId, u64>,
+    pub(crate) counters: BTreeMap<ClusterMemberId, u64>,
     /// For each slot, the version of the table at which it got its present owner.
     pub(crate) moved: BTreeMap<Slot, u64>,
     pub(crate) costs: RegisterCosts,
@@ -51,7 +51,7 @@ impl MemoryRegister {
                 if let Some((member, _)) = same {
                     return RegistryResponse::NameInUse { member: *member, counter: self.counters[member] };
                 }
-                let member = MemberId(self.next);
+                let member = ClusterMemberId(self.next);
                 self.next += 1;
                 self.table.join(member, info.clone());
                 self.counters.insert(member, 1);
@@ -82,7 +82,7 @@ impl MemoryRegister {
             }
             RegistryRequest::Change(change) => {
                 let is_as_read =
-                    |(member, counter): &(MemberId, u64)| self.counters.get(member) == Some(counter);
+                    |(member, counter): &(ClusterMemberId, u64)| self.counters.get(member) == Some(counter);
                 if !change.unchanged.iter().all(is_as_read) || self.table.apply(change).is_err() {
                     self.costs.refused += 1;
                     return RegistryResponse::Stale { version };

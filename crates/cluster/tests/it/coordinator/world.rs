@@ -6,17 +6,17 @@ use super::register::MemoryRegister;
 use crate::random::TestRng;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_cluster::limits::{GATHER_TIMEOUT_MS, MOVES_MAX, UNLINKED_TIMEOUT_MS};
-use stentor_cluster::{CoordinatorAction, MembershipEnd, PeerMessage, RegisterRequestKind};
-use stentor_engine::{MemberId, RegistryRequest, RegistryResponse, RoutingTableChange, Slot};
+use stentor_cluster::{ClusterMembershipEnd, CoordinatorAction, PeerMessage, RegisterRequestKind};
+use stentor_engine::{ClusterMemberId, RegistryRequest, RegistryResponse, RoutingTableChange, Slot};
 
 /// An event that has not arrived yet.
 enum CoordinatorEvent {
     Request(RegistryRequest),
     Reply(RegisterRequestKind, RegistryResponse),
-    Message(MemberId, PeerMessage),
+    Message(ClusterMemberId, PeerMessage),
     Quiesced(Slot),
     HandedOver(u64),
-    Linked(MemberId, bool),
+    Linked(ClusterMemberId, bool),
 }
 
 /// The present state of the store.
@@ -45,7 +45,7 @@ pub(crate) struct CoordinatorHarness {
     /// Pairs of processes that cannot reach each other, the lower index first.
     cut: BTreeSet<(usize, usize)>,
     /// The arrival time of the last message on each link. No message arrives before an earlier one.
-    links: BTreeMap<(MemberId, MemberId), u64>,
+    links: BTreeMap<(ClusterMemberId, ClusterMemberId), u64>,
 }
 
 /// Milliseconds of one step.
@@ -101,7 +101,7 @@ impl CoordinatorHarness {
         }
     }
 
-    pub(crate) fn link(&mut self, at: usize, member: MemberId, is_linked: bool) {
+    pub(crate) fn link(&mut self, at: usize, member: ClusterMemberId, is_linked: bool) {
         self.schedule(0, at, CoordinatorEvent::Linked(member, is_linked));
     }
 
@@ -203,7 +203,13 @@ impl CoordinatorHarness {
 
     /// Checks that a slot may move: its owner was removed, it had no owner, or the owner itself moves it while it is
     /// quiesced.
-    fn check_move(&self, at: usize, slot: Slot, before: Option<MemberId>, change: &RoutingTableChange) {
+    fn check_move(
+        &self,
+        at: usize,
+        slot: Slot,
+        before: Option<ClusterMemberId>,
+        change: &RoutingTableChange,
+    ) {
         let process = &self.processes[at];
         let is_idle = before == process.id && process.quiesced.contains(&slot);
         let is_unowned = before.is_none_or(|owner| self.register.table.member(owner).is_none());
@@ -288,13 +294,13 @@ impl CoordinatorHarness {
         }
     }
 
-    fn is_partitioned(&self, at: usize, member: MemberId) -> bool {
+    fn is_partitioned(&self, at: usize, member: ClusterMemberId) -> bool {
         let indices = [Some(at), self.index_of(member)];
         indices.into_iter().flatten().any(|at| self.processes[at].is_isolated)
     }
 
     /// The index of the last process that had this id. A register that lost changes can give an id a second time.
-    fn index_of(&self, member: MemberId) -> Option<usize> {
+    fn index_of(&self, member: ClusterMemberId) -> Option<usize> {
         self.processes.iter().rposition(|process| process.id == Some(member))
     }
 
@@ -325,7 +331,7 @@ impl CoordinatorHarness {
                 continue;
             }
             let moved = self.register.moved.get(slot).copied().unwrap_or(0);
-            let is_cut_off = |member: &MemberId| {
+            let is_cut_off = |member: &ClusterMemberId| {
                 process
                     .unlinked
                     .get(member)
@@ -344,7 +350,7 @@ impl CoordinatorHarness {
         }
     }
 
-    fn send(&mut self, at: usize, to: MemberId, message: PeerMessage) {
+    fn send(&mut self, at: usize, to: ClusterMemberId, message: PeerMessage) {
         let Some(from) = self.processes[at].id else { return };
         let Some(target) = self.index_of(to) else { return };
         let most = if self.random.chance(5) && !self.is_reliable { 3_000 } else { 30 };
@@ -368,8 +374,10 @@ impl CoordinatorHarness {
     /// Restarts the processes that were removed for their silence, and those whose table the store has lost.
     pub(crate) fn revive(&mut self) {
         for at in 0..self.processes.len() {
-            let must_restart =
-                matches!(self.processes[at].ending, Some(MembershipEnd::Fenced | MembershipEnd::WentBack));
+            let must_restart = matches!(
+                self.processes[at].ending,
+                Some(ClusterMembershipEnd::Fenced | ClusterMembershipEnd::WentBack)
+            );
             if must_restart && !self.processes[at].is_dead {
                 let name = self.processes[at].info.name.clone();
                 self.processes[at].is_dead = true;
@@ -384,7 +392,8 @@ impl CoordinatorHarness {
         let alive = self.alive();
         let ids: BTreeSet<_> = alive.iter().filter_map(|at| self.processes[*at].id).collect();
         let share = usize::from(Slot::COUNT) / alive.len().max(1);
-        let is_fair = |id: &MemberId| self.register.table.slots_of(*id).count().abs_diff(share) * 5 <= share;
+        let is_fair =
+            |id: &ClusterMemberId| self.register.table.slots_of(*id).count().abs_diff(share) * 5 <= share;
         ids.len() == alive.len() && ids == members && (ids.iter().all(is_fair)) && self.is_idle()
     }
 

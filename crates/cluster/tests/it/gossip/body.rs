@@ -6,7 +6,7 @@ use chacha20::rand_core::SeedableRng;
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use stentor_cluster::{Gossip, GossipCipher, GossipConfig, GossipKeys, GossipOutput};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 use zeroize::Zeroizing;
 
 fn keys() -> GossipKeys {
@@ -15,7 +15,7 @@ fn keys() -> GossipKeys {
 
 fn member() -> Gossip {
     let address = SocketAddr::new(Ipv4Addr::new(10, 0, 0, 1).into(), 5270);
-    let config = GossipConfig { member: MemberId(1), address, cluster: "c".into(), keys: keys() };
+    let config = GossipConfig { member: ClusterMemberId(1), address, cluster: "c".into(), keys: keys() };
     Gossip::new(config, [7; 32], Duration::ZERO)
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn gossip(bytes: &[u8]) -> usize {
         rest = behind;
     }
     let alive_count = gossip.alive().count();
-    gossip.handle_membership(Duration::from_millis(2), MemberId(2), bytes, &mut out);
+    gossip.handle_membership(Duration::from_millis(2), ClusterMemberId(2), bytes, &mut out);
     for second in 1..8 {
         gossip.handle_timeout(Duration::from_secs(second), &mut out);
     }

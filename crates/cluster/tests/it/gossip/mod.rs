@@ -8,7 +8,7 @@ use core::time::Duration;
 use network::{GossipNetwork, NetworkFaults, address, keys};
 use stentor_cluster::limits::GOSSIP_PROBE_INTERVAL;
 use stentor_cluster::{GossipError, GossipEvent};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 const SIZES: [u64; 3] = [3, 10, 100];
 
@@ -46,7 +46,7 @@ fn every_member_reports_a_crash() {
         network.run_until(seconds(10), GossipNetwork::has_converged);
         let reports =
             |event: GossipEvent| network.events().filter(|(_, reported)| *reported == event).count() as u64;
-        assert_eq!(reports(GossipEvent::Down(MemberId(2))), size - 1, "{size} members");
+        assert_eq!(reports(GossipEvent::Down(ClusterMemberId(2))), size - 1, "{size} members");
         let others = network.events().filter(
             |(_, event)| matches!(event, GossipEvent::Down(id) | GossipEvent::Suspected(id) if id.0 != 2),
         );
@@ -85,10 +85,10 @@ fn living_member_declared_down_returns() {
     for size in SIZES {
         let mut network = GossipNetwork::with_members(size, size);
         network.run_until(seconds(20), GossipNetwork::has_converged);
-        network.cut_off.insert(MemberId(1));
+        network.cut_off.insert(ClusterMemberId(1));
         network.run_until(seconds(10), GossipNetwork::has_converged);
         network.run(GOSSIP_PROBE_INTERVAL * 20);
-        let alive = network.nodes[&MemberId(1)].gossip.alive().count();
+        let alive = network.nodes[&ClusterMemberId(1)].gossip.alive().count();
         assert!(size > 10 || alive == 0, "all others are down to it, which takes a probe of each: {alive}");
         network.cut_off.clear();
         network.run_until(seconds(20), GossipNetwork::has_converged);
@@ -100,7 +100,7 @@ fn members_cut_off_for_a_minute_return() {
     // Two members are cut off, so neither knows a member that is alive. foca alone would then stay silent for ever.
     let mut network = GossipNetwork::with_members(5, 5);
     network.run_until(seconds(20), GossipNetwork::has_converged);
-    network.cut_off.extend([MemberId(4), MemberId(5)]);
+    network.cut_off.extend([ClusterMemberId(4), ClusterMemberId(5)]);
     network.run_until(seconds(10), GossipNetwork::has_converged);
     network.run(seconds(60));
     network.cut_off.clear();
@@ -116,7 +116,7 @@ fn restarted_member_takes_over_the_address() {
     network.restart(3, 4);
     network.publish_table();
     network.run_until(seconds(10), GossipNetwork::has_converged);
-    assert!(network.events().any(|(_, event)| event == GossipEvent::Down(MemberId(3))));
+    assert!(network.events().any(|(_, event)| event == GossipEvent::Down(ClusterMemberId(3))));
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn newer_table_version_is_reported() {
     network.add_member(9);
     network.publish_table_to(1);
     network.run(seconds(5));
-    let newer = GossipEvent::NewerTable { member: MemberId(1), version: network.version() };
+    let newer = GossipEvent::NewerTable { member: ClusterMemberId(1), version: network.version() };
     let reporters: Vec<_> =
         network.events().filter(|(_, event)| *event == newer).map(|(by, _)| by.0).collect();
     assert!(reporters.contains(&2) && reporters.contains(&3) && !reporters.contains(&1), "{reporters:?}");
@@ -204,7 +204,7 @@ fn old_datagrams_do_not_revive_a_removed_member() {
         network.inject(address(5), datagram);
     }
     network.run(seconds(10));
-    assert!(!network.events().any(|(_, event)| event == GossipEvent::Up(MemberId(3))));
+    assert!(!network.events().any(|(_, event)| event == GossipEvent::Up(ClusterMemberId(3))));
     assert!(refused(&network, GossipError::UnknownSender) > 0);
 }
 
@@ -215,15 +215,15 @@ fn keys_are_rotated_without_interruption() {
     network.clear_events();
     for step in [&[1, 2][..], &[2, 1], &[2]] {
         for member in 1..=3 {
-            network.nodes.get_mut(&MemberId(member)).unwrap().gossip.set_keys(keys(step));
+            network.nodes.get_mut(&ClusterMemberId(member)).unwrap().gossip.set_keys(keys(step));
             network.run(seconds(5));
         }
     }
     assert_eq!(network.events().collect::<Vec<_>>(), []);
     assert_eq!(refused(&network, GossipError::Key), 0);
     // A member that has only the old key is not understood by the others.
-    network.nodes.get_mut(&MemberId(1)).unwrap().gossip.set_keys(keys(&[1]));
+    network.nodes.get_mut(&ClusterMemberId(1)).unwrap().gossip.set_keys(keys(&[1]));
     network.run(seconds(10));
     assert!(refused(&network, GossipError::Key) > 0);
-    assert!(network.events().any(|(by, event)| by.0 == 2 && event == GossipEvent::Down(MemberId(1))));
+    assert!(network.events().any(|(by, event)| by.0 == 2 && event == GossipEvent::Down(ClusterMemberId(1))));
 }

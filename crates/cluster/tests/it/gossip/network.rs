@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use stentor_cluster::{Gossip, GossipConfig, GossipEvent, GossipKeys, GossipOutput, PeerMessage};
-use stentor_engine::{MemberId, MemberInfo, RoutingTable};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, RoutingTable};
 use zeroize::Zeroizing;
 
 /// The faults of the network: the percentage of datagrams that each one affects.
@@ -24,7 +24,7 @@ pub(crate) struct NetworkFaults {
 
 enum NetworkPacket {
     Datagram(SocketAddr, Vec<u8>),
-    Link { from: MemberId, to: MemberId, message: PeerMessage },
+    Link { from: ClusterMemberId, to: ClusterMemberId, message: PeerMessage },
 }
 
 pub(crate) struct GossipNode {
@@ -35,12 +35,12 @@ pub(crate) struct GossipNode {
 
 pub(crate) struct GossipNetwork {
     pub(crate) now: Duration,
-    pub(crate) nodes: BTreeMap<MemberId, GossipNode>,
+    pub(crate) nodes: BTreeMap<ClusterMemberId, GossipNode>,
     pub(crate) faults: NetworkFaults,
     /// All datagrams that were sent, if the test records them.
     pub(crate) captured: Option<Vec<(SocketAddr, Vec<u8>)>>,
     /// Members that have no connection to the others.
-    pub(crate) cut_off: BTreeSet<MemberId>,
+    pub(crate) cut_off: BTreeSet<ClusterMemberId>,
     pub(crate) bytes: usize,
     table: RoutingTable,
     rng_state: u64,
@@ -58,9 +58,9 @@ pub(crate) fn keys(bytes: &[u8]) -> GossipKeys {
     GossipKeys::new(&keys).unwrap()
 }
 
-fn info(member: u64) -> MemberInfo {
+fn info(member: u64) -> ClusterMemberInfo {
     let name = format!("m{member}").into_boxed_str();
-    MemberInfo {
+    ClusterMemberInfo {
         name,
         link: address(member),
         gossip: address(member),
@@ -103,7 +103,7 @@ impl GossipNetwork {
 
     /// Adds a member to the table. The other members see it once [`GossipNetwork::publish_table`] is called.
     pub(crate) fn add_member(&mut self, member: u64) {
-        self.table.join(MemberId(member), info(member));
+        self.table.join(ClusterMemberId(member), info(member));
     }
 
     /// Starts a member at the address of an earlier one.
@@ -111,12 +111,12 @@ impl GossipNetwork {
         let mut info = info(member);
         info.link = address(earlier);
         info.gossip = address(earlier);
-        self.table.join(MemberId(member), info);
+        self.table.join(ClusterMemberId(member), info);
         self.start_at(member, address(earlier), "c1");
     }
 
     pub(crate) fn remove(&mut self, member: u64) {
-        let removed = vec![MemberId(member)];
+        let removed = vec![ClusterMemberId(member)];
         let change = stentor_engine::RoutingTableChange {
             base_version: self.table.version(),
             removed,
@@ -132,12 +132,12 @@ impl GossipNetwork {
     }
 
     pub(crate) fn publish_table_to(&mut self, member: u64) {
-        self.nodes.get_mut(&MemberId(member)).unwrap().gossip.set_table(&self.table, self.now);
+        self.nodes.get_mut(&ClusterMemberId(member)).unwrap().gossip.set_table(&self.table, self.now);
     }
 
     /// The member announces that it leaves, and stops.
     pub(crate) fn leave(&mut self, member: u64) {
-        self.with(MemberId(member), |gossip, now, out| gossip.leave(now, out));
+        self.with(ClusterMemberId(member), |gossip, now, out| gossip.leave(now, out));
         self.kill(member);
     }
 
@@ -150,7 +150,7 @@ impl GossipNetwork {
     }
 
     fn start_at(&mut self, member: u64, address: SocketAddr, cluster: &str) {
-        let id = MemberId(member);
+        let id = ClusterMemberId(member);
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&self.next_random().to_le_bytes());
         let config = GossipConfig { member: id, address, cluster: cluster.into(), keys: keys(&[1]) };
@@ -160,7 +160,7 @@ impl GossipNetwork {
     }
 
     pub(crate) fn kill(&mut self, member: u64) {
-        self.nodes.remove(&MemberId(member)).unwrap();
+        self.nodes.remove(&ClusterMemberId(member)).unwrap();
     }
 
     pub(crate) fn run(&mut self, time: Duration) {
@@ -188,7 +188,7 @@ impl GossipNetwork {
         })
     }
 
-    pub(crate) fn events(&self) -> impl Iterator<Item = (MemberId, GossipEvent)> + '_ {
+    pub(crate) fn events(&self) -> impl Iterator<Item = (ClusterMemberId, GossipEvent)> + '_ {
         self.nodes.iter().flat_map(|(id, node)| node.events.iter().map(|(_, event)| (*id, *event)))
     }
 
@@ -235,7 +235,7 @@ impl GossipNetwork {
         }
     }
 
-    fn with(&mut self, id: MemberId, run: impl FnOnce(&mut Gossip, Duration, &mut Vec<GossipOutput>)) {
+    fn with(&mut self, id: ClusterMemberId, run: impl FnOnce(&mut Gossip, Duration, &mut Vec<GossipOutput>)) {
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
         let mut out = Vec::new();

@@ -8,7 +8,7 @@ use stentor_cluster::link::{Link, LinkEvent, LinkSettings};
 use stentor_cluster::wire::{
     Frame, FrameClass, FramePayload, LinkHello, ReceivedCounts, WireVersion, encode,
 };
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 const CLUSTER: u64 = 7;
 /// Number of events, and also of responses, that wait to be sent when the peer connects.
@@ -57,12 +57,12 @@ pub(crate) fn link(bytes: &[u8]) -> LinkObservation {
 }
 
 fn settings(me: u64, peer: u64) -> LinkSettings {
-    LinkSettings { cluster: CLUSTER, me: MemberId(me), name: "m".into(), peer: MemberId(peer) }
+    LinkSettings { cluster: CLUSTER, me: ClusterMemberId(me), name: "m".into(), peer: ClusterMemberId(peer) }
 }
 
 fn hello(from: u64, to: u64, received: ReceivedCounts) -> LinkHello {
-    let from = MemberId(from);
-    let to = MemberId(to);
+    let from = ClusterMemberId(from);
+    let to = ClusterMemberId(to);
     LinkHello { wire: WireVersion::RANGE, cluster: CLUSTER, from, to, name: "p".into(), received }
 }
 

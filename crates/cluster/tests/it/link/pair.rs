@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use stentor_cluster::PeerMessage;
 use stentor_cluster::link::{CreditCost, Link, LinkEvent, LinkFullError, LinkSettings};
 use stentor_cluster::wire::{FrameClass, FramePayload, LinkHello, WireVersion, encode};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// One end of a link, with the numbers of the messages that it sent and received. Responses are counted separately
 /// from events and from the messages that wait behind events.
@@ -30,7 +30,7 @@ pub(crate) struct LinkPair {
 }
 
 pub(crate) fn settings(me: u64, peer: u64) -> LinkSettings {
-    LinkSettings { cluster: 7, me: MemberId(me), name: "m".into(), peer: MemberId(peer) }
+    LinkSettings { cluster: 7, me: ClusterMemberId(me), name: "m".into(), peer: ClusterMemberId(peer) }
 }
 
 fn end(me: u64, peer: u64) -> LinkEnd {

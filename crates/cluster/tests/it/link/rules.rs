@@ -10,7 +10,7 @@ use stentor_cluster::link::{DisconnectReason, Link, LinkBudget, LinkEvent, LinkF
 use stentor_cluster::wire::{
     FrameClass, FramePayload, HandshakeError, LinkHello, ReceivedCounts, WireVersion, encode,
 };
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 #[test]
 fn idle_link_stays_up() {
@@ -92,8 +92,8 @@ fn slow_receiver_delays_events_but_not_responses() {
 #[test]
 fn peer_that_exceeds_its_credit_is_disconnected() {
     let mut link = Link::new(0, settings(2, 1), 0);
-    let from = MemberId(1);
-    let to = MemberId(2);
+    let from = ClusterMemberId(1);
+    let to = ClusterMemberId(2);
     let hello = LinkHello {
         wire: WireVersion::RANGE,
         cluster: 7,
@@ -200,8 +200,8 @@ fn invalid_greeting_is_refused() {
     let hello = LinkHello {
         wire: WireVersion::RANGE,
         cluster: 7,
-        from: MemberId(1),
-        to: MemberId(2),
+        from: ClusterMemberId(1),
+        to: ClusterMemberId(2),
         name: "a".into(),
         received: ReceivedCounts::default(),
     };
@@ -212,8 +212,11 @@ fn invalid_greeting_is_refused() {
     };
     check(&hello, Ok(()));
     check(&LinkHello { cluster: 8, ..hello.clone() }, Err(HandshakeError::OtherCluster));
-    check(&LinkHello { to: MemberId(3), ..hello.clone() }, Err(HandshakeError::OtherMember(MemberId(2))));
-    check(&LinkHello { from: MemberId(3), ..hello.clone() }, Err(HandshakeError::UnknownMember));
+    check(
+        &LinkHello { to: ClusterMemberId(3), ..hello.clone() },
+        Err(HandshakeError::OtherMember(ClusterMemberId(2))),
+    );
+    check(&LinkHello { from: ClusterMemberId(3), ..hello.clone() }, Err(HandshakeError::UnknownMember));
     check(&LinkHello { wire: (1, 1), ..hello.clone() }, Err(HandshakeError::NoVersion(WireVersion::RANGE)));
     let received = ReceivedCounts { events: 1, responses: 0 };
     check(&LinkHello { received, ..hello }, Err(HandshakeError::OtherHistory));

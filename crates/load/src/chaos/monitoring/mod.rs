@@ -27,11 +27,11 @@ pub(super) struct MonitoringRecorder<'a> {
     testbed: &'a ChaosTestbed,
     clock: RunClock,
     began: Millis,
-    members: Vec<RefCell<MemberSamples>>,
+    members: Vec<RefCell<ClusterMemberSamples>>,
 }
 
 #[derive(Default)]
-struct MemberSamples {
+struct ClusterMemberSamples {
     /// The time of each result, with its alarm.
     status: Vec<(Millis, Option<String>)>,
     metrics: Vec<(Millis, Option<String>)>,
@@ -51,7 +51,7 @@ impl<'a> MonitoringRecorder<'a> {
         std::future::pending().await
     }
 
-    async fn record_member(&self, member: &TestbedServer, samples: &RefCell<MemberSamples>) {
+    async fn record_member(&self, member: &TestbedServer, samples: &RefCell<ClusterMemberSamples>) {
         loop {
             let (status, metrics) = tokio::join!(
                 timeout(SAMPLE_TIMEOUT, member.run_command(&["--json", "status"])),

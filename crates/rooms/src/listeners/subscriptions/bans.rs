@@ -3,7 +3,7 @@
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
-use crate::room::MemberDelivery;
+use crate::room::RoomMemberDelivery;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
 use stentor_entity_core::protocol::subscriptions::SubscriptionGap;
 use stentor_xmpp::BareJid;
@@ -13,7 +13,7 @@ impl RoomMucSubView<'_> {
     pub(super) fn on_banned(&mut self, user: &BareJid) {
         let delivery = self.members().delivery(user);
         if self.check_access(user).is_err()
-            || matches!(delivery, MemberDelivery::Off | MemberDelivery::Banned(..))
+            || matches!(delivery, RoomMemberDelivery::Off | RoomMemberDelivery::Banned(..))
         {
             return;
         }
@@ -30,7 +30,9 @@ impl RoomMucSubView<'_> {
 
     /// Ends the pause of a banned subscriber, who is then suspended until the caller admits them.
     pub(super) fn lift_ban(&mut self, user: &BareJid) {
-        let MemberDelivery::Banned(subscriber, after) = self.members().delivery(user).clone() else { return };
+        let RoomMemberDelivery::Banned(subscriber, after) = self.members().delivery(user).clone() else {
+            return;
+        };
         let last = self.last_message();
         self.transition(user, |delivery| delivery.unban(last));
         let Some(mut subscription) = self.subscription_since(last, user) else { return };

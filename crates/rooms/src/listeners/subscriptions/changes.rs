@@ -1,7 +1,7 @@
 //! A room begins and ends subscriptions, and notifies their accounts.
 
 use super::room::RoomMucSubView;
-use crate::room::{MemberDelivery, RoomLifecycle, RoomSubscriber};
+use crate::room::{RoomLifecycle, RoomMemberDelivery, RoomSubscriber};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
@@ -49,8 +49,8 @@ impl RoomMucSubView<'_> {
     pub(super) fn transition(
         &mut self,
         user: &BareJid,
-        transition: impl FnOnce(MemberDelivery) -> MemberDelivery,
-    ) -> MemberDelivery {
+        transition: impl FnOnce(RoomMemberDelivery) -> RoomMemberDelivery,
+    ) -> RoomMemberDelivery {
         let before = self.change_delivery(user, transition);
         let after = self.members().delivery(user);
         if after.awaits_scripts() && self.progress.unchecked_after.is_none() {
@@ -170,7 +170,7 @@ impl RoomMucSubView<'_> {
         let mut ended = Vec::new();
         for user in users {
             if self.members().subscriber(&user).is_some() {
-                ended.push((self.transition(&user, MemberDelivery::unsubscribe), user));
+                ended.push((self.transition(&user, RoomMemberDelivery::unsubscribe), user));
             }
         }
         for (before, user) in ended {

@@ -3,7 +3,7 @@
 
 use super::changes::ChangeNotice;
 use super::room::RoomMucSubView;
-use crate::room::{AccessKind, MemberDelivery, RoomLifecycle, WaitingMember};
+use crate::room::{AccessKind, RoomLifecycle, RoomMemberDelivery, WaitingRoomMember};
 use stentor_engine::LogId;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
@@ -97,8 +97,8 @@ impl RoomMucSubView<'_> {
     }
 
     /// A member who is to get the messages from now on.
-    fn new_member(&self, user: &BareJid, actor: Option<&Jid>, is_announced: bool) -> WaitingMember {
-        WaitingMember {
+    fn new_member(&self, user: &BareJid, actor: Option<&Jid>, is_announced: bool) -> WaitingRoomMember {
+        WaitingRoomMember {
             person: user.to_string(),
             obstacle: SubscriptionObstacle::Undecided,
             after: Some(self.last_message().0),
@@ -108,7 +108,7 @@ impl RoomMucSubView<'_> {
     }
 
     /// Subscribes a member, after asking the scripts if there are any.
-    pub(super) fn begin_member(&mut self, user: &BareJid, member: WaitingMember) {
+    pub(super) fn begin_member(&mut self, user: &BareJid, member: WaitingRoomMember) {
         if !self.check_member(user, &member) {
             return;
         }
@@ -131,7 +131,7 @@ impl RoomMucSubView<'_> {
     }
 
     /// Subscribes a member if the scripts agree with these claims.
-    pub(super) fn decide_member(&mut self, user: &BareJid, member: WaitingMember, claims: &Stanza) {
+    pub(super) fn decide_member(&mut self, user: &BareJid, member: WaitingRoomMember, claims: &Stanza) {
         if !self.check_member(user, &member) {
             return;
         }
@@ -146,7 +146,7 @@ impl RoomMucSubView<'_> {
     }
 
     /// Returns true if only the scripts can keep a member from being subscribed. Records any other obstacle.
-    fn check_member(&mut self, user: &BareJid, member: &WaitingMember) -> bool {
+    fn check_member(&mut self, user: &BareJid, member: &WaitingRoomMember) -> bool {
         if !self.lacks_subscription(user) {
             self.stop_waiting(user);
         } else if self.check_access(user).is_err() {
@@ -184,11 +184,11 @@ impl RoomMucSubView<'_> {
 
     /// Stores that a person's app shows the subscription as the field of the registration form.
     pub(super) fn mark_in_form(&mut self, user: &BareJid) {
-        self.transition(user, MemberDelivery::show_in_form);
+        self.transition(user, RoomMemberDelivery::show_in_form);
     }
 
     /// A member gets the reserved nickname, or else the name of the account.
-    fn subscribe_member(&mut self, user: &BareJid, member: &WaitingMember) {
+    fn subscribe_member(&mut self, user: &BareJid, member: &WaitingRoomMember) {
         let nick = self.free_nick(&self.usual_nick(user), user);
         self.store_subscriber(user, nick, MucSubNode::Messages as u16 | MucSubNode::Subject as u16);
         let notice = if member.is_announced { ChangeNotice::Event } else { ChangeNotice::Transient };

@@ -4,7 +4,7 @@
 //! hours is, the subscription is suspended instead. It gives no access until the scripts admit the person again.
 
 use super::room::RoomMucSubView;
-use crate::room::{AccessKind, MemberDelivery};
+use crate::room::{AccessKind, RoomMemberDelivery};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
@@ -103,7 +103,7 @@ impl RoomMucSubView<'_> {
 
     /// Lets a subscriber read the messages that were held back.
     fn admit_again(&mut self, user: BareJid) {
-        let before = self.transition(&user, MemberDelivery::admit);
+        let before = self.transition(&user, RoomMemberDelivery::admit);
         let last = self.last_message();
         let Some(notified) = before.held_after().filter(|notified| *notified < last) else { return };
         self.poll_after(notified);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{EntityKey, LogId};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::declarations::{DescribeMembers, SubscriptionObstacle};
+use stentor_entity_core::protocol::declarations::{DescribeRoomMembers, SubscriptionObstacle};
 use stentor_entity_core::protocol::subscriptions::{
     DeclineSubscription, NS, PendingMember, PendingSubscription, RoomLogPosition, RoomLogTailAck,
     RoomLogTailNotice, RoomSubscription, RoomSubscriptionEnd, SubscriberCheck, TransientEventMarker,
@@ -179,7 +179,7 @@ impl RoomListener for RoomMucSub {
     /// Responds to the operator, whose requests are commands and are not intercepted.
     fn handle_iq(room: &mut RoomMucSubView<'_>, request: RoomRequest<'_>) -> Option<IqResult> {
         let RoomRequest { stanza, from, payload, .. } = request;
-        if let Some(request) = DescribeMembers::from_element(payload.root()) {
+        if let Some(request) = DescribeRoomMembers::from_element(payload.root()) {
             return Some(Ok(IqResponse::Payload(room.describe_members(&request).to_element())));
         }
         (payload.namespace() == ns::MUCSUB).then(|| room.respond(stanza, from, payload))

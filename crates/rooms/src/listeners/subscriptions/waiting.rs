@@ -12,7 +12,7 @@
 
 use super::changes::ChangeNotice;
 use super::room::{RETRY_TIMER, RoomMucSubView};
-use crate::room::{MemberDelivery, WaitingMember};
+use crate::room::{RoomMemberDelivery, WaitingRoomMember};
 use stentor_engine::LogId;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::SubscriptionObstacle;
@@ -23,17 +23,17 @@ use stentor_xmpp::{BareJid, Jid, Stanza, StanzaCondition, StanzaError};
 const RETRY_DELAY_MIN: u64 = 5_000;
 const RETRY_DELAY_MAX: u64 = 120_000;
 
-fn needs_timer(member: &WaitingMember) -> bool {
+fn needs_timer(member: &WaitingRoomMember) -> bool {
     matches!(member.obstacle, SubscriptionObstacle::Undecided | SubscriptionObstacle::Outage)
 }
 
 impl RoomMucSubView<'_> {
     /// Stores that a member is not subscribed because of this obstacle.
-    pub(super) fn wait(&mut self, user: &BareJid, member: WaitingMember, obstacle: SubscriptionObstacle) {
+    pub(super) fn wait(&mut self, user: &BareJid, member: WaitingRoomMember, obstacle: SubscriptionObstacle) {
         if !self.members().has_deliveries() {
             self.record_scripts();
         }
-        let member = WaitingMember { obstacle, ..member };
+        let member = WaitingRoomMember { obstacle, ..member };
         if needs_timer(&member) {
             self.schedule_retry();
         }
@@ -42,7 +42,7 @@ impl RoomMucSubView<'_> {
 
     /// Forgets that a member waits.
     pub(super) fn stop_waiting(&mut self, user: &BareJid) {
-        self.transition(user, MemberDelivery::stop_waiting);
+        self.transition(user, RoomMemberDelivery::stop_waiting);
     }
 
     pub(super) fn stop_all_waiting(&mut self) {
@@ -59,7 +59,7 @@ impl RoomMucSubView<'_> {
             if self.lacks_subscription(&user) {
                 let person = user.to_string();
                 let member =
-                    WaitingMember { person, obstacle, after: None, actor: None, is_announced: false };
+                    WaitingRoomMember { person, obstacle, after: None, actor: None, is_announced: false };
                 self.wait(&user, member, obstacle);
             }
         }
@@ -84,7 +84,7 @@ impl RoomMucSubView<'_> {
             StanzaCondition::ResourceConstraint => SubscriptionObstacle::Full,
             _ => return,
         };
-        let member = WaitingMember {
+        let member = WaitingRoomMember {
             person: user.to_string(),
             obstacle,
             after: Some(subscription.log.start),

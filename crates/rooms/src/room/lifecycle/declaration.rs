@@ -2,7 +2,7 @@
 //! declaration that already holds changes nothing.
 
 use super::RoomCreator;
-use super::wanted_members::{WantedMember, WantedMembers, not_acceptable};
+use super::wanted_members::{WantedRoomMember, WantedRoomMembers, not_acceptable};
 use crate::room::{Room, RoomFact};
 use stentor_engine::{CommandReply, Effects, Now};
 use stentor_entity_core::protocol::InternalElement;
@@ -73,7 +73,7 @@ impl Room {
         first.is_members_only &= self.config.is_members_only;
         self.apply_config(now, first, None, effects);
         // People leave and are renamed first, so that their nicknames are free for those who are subscribed next.
-        let (staying, leaving): (WantedMembers<'_>, WantedMembers<'_>) =
+        let (staying, leaving): (WantedRoomMembers<'_>, WantedRoomMembers<'_>) =
             wanted.into_iter().partition(|(_, member)| member.affiliation >= RoomAffiliation::Member);
         self.apply_affiliations(now, &leaving, effects);
         self.apply_nicks(now, &staying, effects);
@@ -92,7 +92,7 @@ impl Room {
     }
 
     /// Sets the affiliations that differ from the wanted ones.
-    fn apply_affiliations(&mut self, now: Now, wanted: &WantedMembers<'_>, effects: &mut Effects) {
+    fn apply_affiliations(&mut self, now: Now, wanted: &WantedRoomMembers<'_>, effects: &mut Effects) {
         for (user, member) in wanted {
             if !self.has_wanted_affiliation(user, member) {
                 let mut record = AffiliationRecord::new(member.affiliation);
@@ -108,7 +108,7 @@ impl Room {
         }
     }
 
-    fn has_wanted_affiliation(&self, user: &BareJid, wanted: &WantedMember<'_>) -> bool {
+    fn has_wanted_affiliation(&self, user: &BareJid, wanted: &WantedRoomMember<'_>) -> bool {
         match self.members.affiliation(user) {
             Some(record) => record.affiliation == wanted.affiliation && !record.is_invited,
             None => wanted.affiliation == RoomAffiliation::None,
@@ -116,7 +116,7 @@ impl Room {
     }
 
     /// Renames the members and subscribers whose nicknames differ from the wanted ones.
-    fn apply_nicks(&mut self, now: Now, wanted: &WantedMembers<'_>, effects: &mut Effects) {
+    fn apply_nicks(&mut self, now: Now, wanted: &WantedRoomMembers<'_>, effects: &mut Effects) {
         for (user, member) in wanted {
             let Some(nick) = &member.nick else { continue };
             if let Some(record) = self.members.affiliation(user)

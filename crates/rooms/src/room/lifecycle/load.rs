@@ -6,7 +6,7 @@ use crate::room::messages::{LOAD_BATCH_SIZE, RoomHistory, RoomLogState};
 use crate::room::occupants::{HATS_RECORD, OccupantIdKey};
 use crate::room::readers::{CatchUpReads, RemoteReaders, UnreportedEntries};
 use crate::room::rights::VoiceTable;
-use crate::room::{MemberTable, Room, RoomFact, RoomTimer};
+use crate::room::{Room, RoomFact, RoomMemberTable, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{
@@ -92,7 +92,7 @@ impl Room {
         self.delivery.recover_unsettled(&about_log, !log.is_empty());
         self.load_room(&room, effects);
         self.relayed_messages.recover(&relayed_messages);
-        self.members = MemberTable::recover(&table, &room);
+        self.members = RoomMemberTable::recover(&table, &room);
         self.voices = VoiceTable::recover(&voice_table);
         self.delivery.recover_history(&seen);
         for row in open.iter() {

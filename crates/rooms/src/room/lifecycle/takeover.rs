@@ -3,7 +3,7 @@
 //! The creator could prepare the room in any way: with members, bans, reserved nicknames, moderators, or subscriptions
 //! without messages. So no person keeps anything, not even those whom the backend names. Only the messages stay.
 
-use super::wanted_members::{WantedMembers, not_acceptable};
+use super::wanted_members::{WantedRoomMembers, not_acceptable};
 use crate::room::occupants::PresenceDetails;
 use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, Now};
@@ -36,7 +36,7 @@ impl Room {
         &mut self,
         declaration: &'a RoomDeclaration,
         config: &RoomConfig,
-    ) -> Result<WantedMembers<'a>, StanzaError> {
+    ) -> Result<WantedRoomMembers<'a>, StanzaError> {
         let members = std::mem::take(&mut self.members);
         let occupants = std::mem::take(&mut self.occupants);
         let wanted = self.wanted_members(declaration, config);

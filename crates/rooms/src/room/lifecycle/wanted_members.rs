@@ -9,7 +9,7 @@ use stentor_entity_core::room_model::{RoomAffiliation, RoomConfig};
 use stentor_xmpp::{BareJid, StanzaCondition, StanzaError, nickname_comparison_key};
 
 /// The affiliation and the nickname that one person has after a declaration.
-pub(super) struct WantedMember<'a> {
+pub(super) struct WantedRoomMember<'a> {
     pub affiliation: RoomAffiliation,
     /// The nickname to reserve, which a subscription gets too. `None` if the person keeps what they have.
     pub nick: Option<String>,
@@ -18,7 +18,7 @@ pub(super) struct WantedMember<'a> {
 }
 
 /// The people whom a declaration names or removes. All others stay as they are.
-pub(super) type WantedMembers<'a> = BTreeMap<BareJid, WantedMember<'a>>;
+pub(super) type WantedRoomMembers<'a> = BTreeMap<BareJid, WantedRoomMember<'a>>;
 
 pub(super) fn not_acceptable(text: String) -> StanzaError {
     StanzaError::new(StanzaCondition::NotAcceptable).with_text(text)
@@ -30,13 +30,14 @@ impl Room {
         &self,
         declaration: &'a RoomDeclaration,
         config: &RoomConfig,
-    ) -> Result<WantedMembers<'a>, StanzaError> {
+    ) -> Result<WantedRoomMembers<'a>, StanzaError> {
         let mut named = Vec::new();
-        let mut members = WantedMembers::new();
+        let mut members = WantedRoomMembers::new();
         for person in &declaration.people {
             let user = BareJid::parse(&person.jid).map_err(|_| StanzaCondition::JidMalformed)?;
             self.check_group_member_remains(&user, person.affiliation)?;
-            let member = WantedMember { affiliation: person.affiliation, nick: None, declared: Some(person) };
+            let member =
+                WantedRoomMember { affiliation: person.affiliation, nick: None, declared: Some(person) };
             if members.insert(user.clone(), member).is_some() {
                 return Err(not_acceptable(format!("{user} is named twice. Name each person once.")));
             }
@@ -54,7 +55,7 @@ impl Room {
                 if self.members.effective(&user) >= RoomAffiliation::Member && !self.is_member_managed(&user)
                 {
                     let removed =
-                        WantedMember { affiliation: RoomAffiliation::None, nick: None, declared: None };
+                        WantedRoomMember { affiliation: RoomAffiliation::None, nick: None, declared: None };
                     members.entry(user).or_insert(removed);
                 }
             }
@@ -78,7 +79,7 @@ impl Room {
 struct WantedRoom<'a, 'r> {
     room: &'r Room,
     config: &'r RoomConfig,
-    members: WantedMembers<'a>,
+    members: WantedRoomMembers<'a>,
     /// The nicknames that `members` have got so far, in the form in which nicknames are compared.
     assigned: BTreeSet<String>,
 }

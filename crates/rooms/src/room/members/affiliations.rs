@@ -1,6 +1,6 @@
 //! Finds the members of a room by their affiliations, which a bare JID or a domain can have, and by reserved nicknames.
 
-use super::MemberTable;
+use super::RoomMemberTable;
 use std::collections::BTreeMap;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
 use stentor_entity_core::stanza::limit;
@@ -9,7 +9,7 @@ use stentor_xmpp::{BareJid, StanzaError};
 /// People who are affiliated with one room.
 const AFFILIATIONS_MAX: usize = 10_000;
 
-impl MemberTable {
+impl RoomMemberTable {
     /// The affiliation of a person: the person's own, or else that of the domain (9.2).
     pub(crate) fn effective(&self, user: &BareJid) -> RoomAffiliation {
         let own = self.affiliation(user).or_else(|| self.affiliation(&user.to_domain()));

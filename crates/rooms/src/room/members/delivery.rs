@@ -8,11 +8,11 @@ use stentor_xmpp::Jid;
 
 /// The state of delivery to one person. A [`LogId`] is the last message that the account may read in that state.
 #[derive(Clone, Debug)]
-pub(crate) enum MemberDelivery {
+pub(crate) enum RoomMemberDelivery {
     /// No subscription, and none is owed. In a room that subscribes its members, a member in this state has opted out.
     Off,
     /// The room owes the member a subscription.
-    Waiting(WaitingMember),
+    Waiting(WaitingRoomMember),
     /// The account is notified of each message.
     On(RoomSubscriber),
     /// Changed scripts have not decided about the subscriber yet, who is sent nothing meanwhile.
@@ -41,7 +41,7 @@ pub(crate) struct RoomSubscriber {
 
 /// A member whom the room owes a subscription, as the room stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WaitingMember {
+pub(crate) struct WaitingRoomMember {
     pub person: String,
     pub obstacle: SubscriptionObstacle,
     /// The subscription will begin after this message. `None` for somebody who has lost one, and so gets only later
@@ -53,14 +53,14 @@ pub(crate) struct WaitingMember {
     pub is_announced: bool,
 }
 
-impl WaitingMember {
+impl WaitingRoomMember {
     /// The address of the person who has made them a member.
     pub(crate) fn actor(&self) -> Option<Jid> {
         Jid::parse(self.actor.as_deref()?).ok()
     }
 }
 
-impl MemberDelivery {
+impl RoomMemberDelivery {
     /// The subscription, whether it gives access or not.
     pub(crate) fn subscriber(&self) -> Option<&RoomSubscriber> {
         match self {
@@ -91,7 +91,7 @@ impl MemberDelivery {
     }
 
     /// The subscription that the room owes.
-    pub(crate) fn waiting(&self) -> Option<&WaitingMember> {
+    pub(crate) fn waiting(&self) -> Option<&WaitingRoomMember> {
         match self {
             Self::Waiting(member) => Some(member),
             _ => None,
@@ -127,7 +127,7 @@ impl MemberDelivery {
     }
 
     /// A member cannot be subscribed at the moment.
-    pub(crate) fn wait(self, member: WaitingMember) -> Self {
+    pub(crate) fn wait(self, member: WaitingRoomMember) -> Self {
         match self {
             Self::Off | Self::Waiting(_) => Self::Waiting(member),
             other => other,

@@ -7,6 +7,6 @@ mod records;
 mod subscribers;
 mod table;
 
-pub(crate) use delivery::{MemberDelivery, RoomSubscriber, WaitingMember};
+pub(crate) use delivery::{RoomMemberDelivery, RoomSubscriber, WaitingRoomMember};
 pub(crate) use records::SubscriberRecord;
-pub(crate) use table::MemberTable;
+pub(crate) use table::RoomMemberTable;

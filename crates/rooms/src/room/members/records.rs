@@ -1,6 +1,6 @@
-//! The stored form of a [`MemberDelivery`]: a record for a subscriber, another for a member who waits, or none.
+//! The stored form of a [`RoomMemberDelivery`]: a record for a subscriber, another for a member who waits, or none.
 
-use super::{MemberDelivery, RoomSubscriber, WaitingMember};
+use super::{RoomMemberDelivery, RoomSubscriber, WaitingRoomMember};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{Effects, LogId, StoredRecord};
 use stentor_entity_core::room_model::SUBSCRIBER_PREFIX;
@@ -8,7 +8,7 @@ use stentor_entity_core::room_model::collection::ROOM;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::BareJid;
 
-/// The prefix of the name of each [`WaitingMember`], in the collection `room`.
+/// The prefix of the name of each [`WaitingRoomMember`], in the collection `room`.
 const WAITING_PREFIX: &str = "waiting ";
 
 /// A [`RoomSubscriber`], as the room stores it.
@@ -32,10 +32,10 @@ pub(crate) struct SubscriberRecord {
 
 impl SubscriberRecord {
     /// The record of a state with a subscription. An unchecked one has no mark: the room stores that a check is running.
-    fn from_delivery(user: &BareJid, delivery: &MemberDelivery) -> Option<Self> {
+    fn from_delivery(user: &BareJid, delivery: &RoomMemberDelivery) -> Option<Self> {
         let subscriber = delivery.subscriber()?;
         let suspended_after = match delivery {
-            MemberDelivery::Suspended(_, after) | MemberDelivery::Banned(_, after) => Some(after.0),
+            RoomMemberDelivery::Suspended(_, after) | RoomMemberDelivery::Banned(_, after) => Some(after.0),
             _ => None,
         };
         Some(Self {
@@ -49,26 +49,26 @@ impl SubscriberRecord {
         })
     }
 
-    fn into_delivery(self) -> MemberDelivery {
+    fn into_delivery(self) -> RoomMemberDelivery {
         let Self { nick, nodes, joined_after, is_in_form, .. } = self;
         let subscriber =
             RoomSubscriber { nick, nodes, joined_after, is_in_form, ..RoomSubscriber::default() };
         match self.suspended_after {
-            Some(after) if self.is_banned => MemberDelivery::Banned(subscriber, LogId(after)),
-            Some(after) => MemberDelivery::Suspended(subscriber, LogId(after)),
-            None => MemberDelivery::On(subscriber),
+            Some(after) if self.is_banned => RoomMemberDelivery::Banned(subscriber, LogId(after)),
+            Some(after) => RoomMemberDelivery::Suspended(subscriber, LogId(after)),
+            None => RoomMemberDelivery::On(subscriber),
         }
     }
 }
 
 /// The person and the state in a record of the collection `room`, if it has them.
-pub(super) fn read_delivery(record: &StoredRecord) -> Option<(BareJid, MemberDelivery)> {
+pub(super) fn read_delivery(record: &StoredRecord) -> Option<(BareJid, RoomMemberDelivery)> {
     if record.key.starts_with(SUBSCRIBER_PREFIX) {
         let subscriber: SubscriberRecord = stored::decode(&record.value)?;
         Some((BareJid::parse(&subscriber.person).ok()?, subscriber.into_delivery()))
     } else if record.key.starts_with(WAITING_PREFIX) {
-        let member: WaitingMember = stored::decode(&record.value)?;
-        Some((BareJid::parse(&member.person).ok()?, MemberDelivery::Waiting(member)))
+        let member: WaitingRoomMember = stored::decode(&record.value)?;
+        Some((BareJid::parse(&member.person).ok()?, RoomMemberDelivery::Waiting(member)))
     } else {
         None
     }
@@ -77,11 +77,11 @@ pub(super) fn read_delivery(record: &StoredRecord) -> Option<(BareJid, MemberDel
 /// Writes the records that differ between two states of a person.
 pub(super) fn write_delivery(
     user: &BareJid,
-    before: &MemberDelivery,
-    after: &MemberDelivery,
+    before: &RoomMemberDelivery,
+    after: &RoomMemberDelivery,
     effects: &mut Effects,
 ) {
-    write_record(WAITING_PREFIX, user, [before, after].map(MemberDelivery::waiting), effects);
+    write_record(WAITING_PREFIX, user, [before, after].map(RoomMemberDelivery::waiting), effects);
     let subscribers = [before, after].map(|delivery| SubscriberRecord::from_delivery(user, delivery));
     write_record(SUBSCRIBER_PREFIX, user, subscribers, effects);
 }

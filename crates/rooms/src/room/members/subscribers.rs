@@ -1,13 +1,13 @@
 //! Finds the members of a room by their state of delivery.
 
-use super::{MemberDelivery, MemberTable, RoomSubscriber, WaitingMember};
+use super::{RoomMemberDelivery, RoomMemberTable, RoomSubscriber, WaitingRoomMember};
 use stentor_engine::LogId;
 use stentor_xmpp::BareJid;
 
-impl MemberTable {
+impl RoomMemberTable {
     /// The state of delivery to a person.
-    pub(crate) fn delivery(&self, user: &BareJid) -> &MemberDelivery {
-        self.by_jid.get(user).map_or(&MemberDelivery::Off, |member| &member.delivery)
+    pub(crate) fn delivery(&self, user: &BareJid) -> &RoomMemberDelivery {
+        self.by_jid.get(user).map_or(&RoomMemberDelivery::Off, |member| &member.delivery)
     }
 
     /// A person's subscription, whether it gives access or not.
@@ -16,7 +16,9 @@ impl MemberTable {
     }
 
     /// The subscribers, each with the subscription and its state.
-    pub(crate) fn subscribers(&self) -> impl Iterator<Item = (&BareJid, &RoomSubscriber, &MemberDelivery)> {
+    pub(crate) fn subscribers(
+        &self,
+    ) -> impl Iterator<Item = (&BareJid, &RoomSubscriber, &RoomMemberDelivery)> {
         let members = self.by_jid.iter();
         let subscribers = members
             .filter_map(|(user, member)| Some((user, member.delivery.subscriber()?, &member.delivery)));
@@ -61,7 +63,7 @@ impl MemberTable {
     }
 
     /// The members who wait for a subscription.
-    pub(crate) fn waiting(&self) -> impl Iterator<Item = (&BareJid, &WaitingMember)> {
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = (&BareJid, &WaitingRoomMember)> {
         let waiting =
             self.by_jid.iter().filter_map(|(user, member)| Some((user, member.delivery.waiting()?)));
         waiting.take(self.counts.waiting)

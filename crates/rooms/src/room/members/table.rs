@@ -1,6 +1,6 @@
-//! The table of a room's members, with the one index of their nicknames. Each change passes [`MemberTable::update`].
+//! The table of a room's members, with the one index of their nicknames. Each change passes [`RoomMemberTable::update`].
 
-use super::MemberDelivery;
+use super::RoomMemberDelivery;
 use super::records::{read_delivery, write_delivery};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -15,7 +15,7 @@ use stentor_xmpp::{BareJid, nickname_comparison_key};
 #[derive(Debug)]
 pub(super) struct RoomMember {
     pub affiliation: Option<AffiliationRecord>,
-    pub delivery: MemberDelivery,
+    pub delivery: RoomMemberDelivery,
 }
 
 impl RoomMember {
@@ -31,7 +31,7 @@ impl RoomMember {
 
 /// The number of members of each kind.
 #[derive(Debug, Default)]
-pub(super) struct MemberCounts {
+pub(super) struct RoomMemberCounts {
     pub affiliated: usize,
     pub subscribed: usize,
     /// Subscribers who get the changes of affiliations or of subscribers.
@@ -40,7 +40,7 @@ pub(super) struct MemberCounts {
     pub awaiting_scripts: usize,
 }
 
-impl MemberCounts {
+impl RoomMemberCounts {
     /// The counts to which a member belongs.
     fn including(&mut self, member: &RoomMember) -> impl Iterator<Item = &mut usize> {
         let nodes = member.delivery.subscriber().map_or(0, |subscriber| subscriber.nodes);
@@ -58,15 +58,15 @@ impl MemberCounts {
 
 /// The members of a room, including its outcasts and its subscribers without an affiliation.
 #[derive(Debug, Default)]
-pub(crate) struct MemberTable {
+pub(crate) struct RoomMemberTable {
     /// Boxed, because a node of the map has capacity for eleven records, and most rooms have only their owner.
     pub(super) by_jid: BTreeMap<BareJid, Box<RoomMember>>,
     /// The people who have nicknames, by the form in which nicknames are compared.
     by_nick: HashMap<Box<str>, Vec<BareJid>>,
-    pub(super) counts: MemberCounts,
+    pub(super) counts: RoomMemberCounts,
 }
 
-impl MemberTable {
+impl RoomMemberTable {
     /// Restores the table from the records of the collections `affiliations` and `room`.
     pub(crate) fn recover(affiliations: &[StoredRecord], room: &[StoredRecord]) -> Self {
         let read = |record: &StoredRecord| {
@@ -110,9 +110,9 @@ impl MemberTable {
     pub(in crate::room) fn change_delivery(
         &mut self,
         user: &BareJid,
-        transition: impl FnOnce(MemberDelivery) -> MemberDelivery,
+        transition: impl FnOnce(RoomMemberDelivery) -> RoomMemberDelivery,
         effects: &mut Effects,
-    ) -> MemberDelivery {
+    ) -> RoomMemberDelivery {
         let before = self.delivery(user).clone();
         let after = transition(before.clone());
         write_delivery(user, &before, &after, effects);
@@ -122,10 +122,10 @@ impl MemberTable {
 
     /// Changes a person's record in memory, and keeps the index and the counts in step.
     fn update(&mut self, user: &BareJid, change: impl FnOnce(&mut RoomMember)) {
-        let absent = || Box::new(RoomMember { affiliation: None, delivery: MemberDelivery::Off });
+        let absent = || Box::new(RoomMember { affiliation: None, delivery: RoomMemberDelivery::Off });
         let mut member = self.remove(user).unwrap_or_else(absent);
         change(&mut member);
-        if member.affiliation.is_some() || !matches!(member.delivery, MemberDelivery::Off) {
+        if member.affiliation.is_some() || !matches!(member.delivery, RoomMemberDelivery::Off) {
             self.insert(user, member);
         }
     }

@@ -6,9 +6,9 @@ use rustls::pki_types::PrivateKeyDer;
 use std::net::Ipv4Addr;
 use tokio::sync::mpsc::unbounded_channel;
 
-fn info(name: &str) -> MemberInfo {
+fn info(name: &str) -> ClusterMemberInfo {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    MemberInfo {
+    ClusterMemberInfo {
         name: name.into(),
         link: address,
         gossip: address,
@@ -45,8 +45,8 @@ async fn core() -> ClusterCore {
 #[actix_rt::test]
 async fn gossip_does_not_queue_for_unlinked_members() {
     let mut core = core().await;
-    let other = MemberId(2);
-    core.on_joined(MemberId(1));
+    let other = ClusterMemberId(2);
+    core.on_joined(ClusterMemberId(1));
     core.connect(other, info("b"));
     let swap = || GossipOutput::SendOnLink(other, PeerMessage::Membership(Bytes::from_static(b"all")));
     let waiting = |core: &ClusterCore| core.members.get(&other).expect("it is known").channel.waiting().0;

@@ -6,14 +6,14 @@ use super::super::peers::ClusterLinks;
 use crate::start::RuntimeShared;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use stentor_cluster::arbiter::{ToMember, unpack};
+use stentor_cluster::arbiter::{ToClusterMember, unpack};
 use stentor_cluster::link::{CreditCost, ReceivedFrame};
 use stentor_cluster::wire::{FramePayload, WireError};
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 
 /// The frames that arrived over one link.
 pub(super) struct FrameDispatcher {
-    member: MemberId,
+    member: ClusterMemberId,
     shared: Arc<RuntimeShared>,
     links_state: Arc<ClusterLinks>,
     /// Frames that wait for a newer table. The link's credit limits them, because it is returned only when they are
@@ -28,7 +28,11 @@ pub(super) struct FrameDispatcher {
 }
 
 impl FrameDispatcher {
-    pub(super) fn new(member: MemberId, shared: Arc<RuntimeShared>, links_state: Arc<ClusterLinks>) -> Self {
+    pub(super) fn new(
+        member: ClusterMemberId,
+        shared: Arc<RuntimeShared>,
+        links_state: Arc<ClusterLinks>,
+    ) -> Self {
         Self {
             member,
             shared,
@@ -75,7 +79,7 @@ impl FrameDispatcher {
         &mut self,
         now: u64,
         received_frame: ReceivedFrame,
-        items: &mut Vec<ToMember>,
+        items: &mut Vec<ToClusterMember>,
         weights: &mut Vec<CreditCost>,
     ) {
         match received_frame.frame.decode() {
@@ -94,7 +98,7 @@ impl FrameDispatcher {
         weights.push(received_frame.weight);
     }
 
-    fn send_to_arbiters(&self, items: &mut Vec<ToMember>) {
+    fn send_to_arbiters(&self, items: &mut Vec<ToClusterMember>) {
         if !items.is_empty() {
             self.shared.dispatch_from_member(self.member, std::mem::take(items));
         }

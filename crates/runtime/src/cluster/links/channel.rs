@@ -9,7 +9,7 @@ use crate::socket::MovableSocket;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use stentor_cluster::PeerMessage;
-use stentor_cluster::arbiter::{FrameBatch, ToMember, unpack};
+use stentor_cluster::arbiter::{FrameBatch, ToClusterMember, unpack};
 use stentor_cluster::link::{CreditCost, Link, LinkEvent, ReceivedFrame};
 use stentor_cluster::wire::{FramePayload, HandshakeError, LinkHello, WireError, WireVersion, encode};
 use tokio::sync::Notify;
@@ -78,7 +78,11 @@ impl LinkChannel {
     ///
     /// # Errors
     /// All messages, if the member was removed.
-    pub(crate) fn send(&self, table: u64, items: Vec<ToMember>) -> Result<Vec<ToMember>, Vec<ToMember>> {
+    pub(crate) fn send(
+        &self,
+        table: u64,
+        items: Vec<ToClusterMember>,
+    ) -> Result<Vec<ToClusterMember>, Vec<ToClusterMember>> {
         // Encoding is most of the work, so it is done before the lock is taken.
         let frame_batch = FrameBatch::new(self.version, items, log_encode_error);
         let mut state = self.state.lock();
@@ -141,7 +145,7 @@ impl LinkChannel {
 
     /// Closes the link to a removed member, and returns the messages that it may not have received. Its own frames are
     /// dispatched first if their table is installed, and dropped otherwise.
-    pub(crate) fn close(&self) -> Vec<ToMember> {
+    pub(crate) fn close(&self) -> Vec<ToClusterMember> {
         let link = {
             let mut arrivals = self.arrivals.lock();
             if let Some(mut arrivals) = arrivals.take() {
@@ -325,8 +329,8 @@ mod tests {
     use stentor_cluster::link::LinkSettings;
     use stentor_cluster::wire::EventSource;
     use stentor_engine::{
-        CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, MemberId, RequestId, SessionKey, Slot,
-        ToSession,
+        ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, RequestId, SessionKey,
+        Slot, ToSession,
     };
     use stentor_xmpp::{BareJid, StreamCondition, StreamError};
 
@@ -334,18 +338,18 @@ mod tests {
         EntityKey::User(BareJid::parse("romeo@a.example").unwrap())
     }
 
-    fn request(number: u64) -> ToMember {
+    fn request(number: u64) -> ToClusterMember {
         let event = EntityEvent::Command(RequestId(number), EntityCommand::Describe);
-        ToMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event }
+        ToClusterMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event }
     }
 
-    fn to_session(serial: u64, message: ToSession) -> ToMember {
-        let session = SessionKey { member: MemberId(2), arbiter: 0, serial };
+    fn to_session(serial: u64, message: ToSession) -> ToClusterMember {
+        let session = SessionKey { member: ClusterMemberId(2), arbiter: 0, serial };
         let source = (Slot::new(1).unwrap(), Epoch(1));
-        ToMember::Session { owner: Some(user()), source, session, message }
+        ToClusterMember::Session { owner: Some(user()), source, session, message }
     }
 
-    fn stanza(serial: u64) -> ToMember {
+    fn stanza(serial: u64) -> ToClusterMember {
         let stanza = Bytes::from_static(b"<presence/>");
         let waiting = stentor_engine::LogId(1);
         to_session(serial, ToSession::Outbound { attachment: serial, stanza, entry: None, waiting })
@@ -355,7 +359,8 @@ mod tests {
     /// one by one.
     #[test]
     fn full_link_returns_refused_messages() {
-        let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
+        let settings =
+            LinkSettings { cluster: 1, me: ClusterMemberId(1), name: "a".into(), peer: ClusterMemberId(2) };
         let channel =
             LinkChannel::new(Link::new(0, settings, 1), WireVersion::common(WireVersion::RANGE).unwrap());
         let many = (0..LINK_EVENTS_MAX as u64).map(request).collect();
@@ -363,13 +368,13 @@ mod tests {
 
         let end = ToSession::End(StreamError::new(StreamCondition::ResourceConstraint));
         let event = EntityEvent::Command(RequestId(8), EntityCommand::Describe);
-        let returned = ToMember::Returned { version: 1, key: user(), event };
-        let reply = ToMember::Reply(RequestId(9), CommandReply::Done);
+        let returned = ToClusterMember::Returned { version: 1, key: user(), event };
+        let reply = ToClusterMember::Reply(RequestId(9), CommandReply::Done);
         let items = vec![request(7), stanza(1), stanza(2), to_session(3, end), returned, reply];
         let back = channel.send(1, items).unwrap();
         let [refused_request, one, other] = back.as_slice() else { panic!("{back:?}") };
-        let is_request = |item: &ToMember| match item {
-            ToMember::Event {
+        let is_request = |item: &ToClusterMember| match item {
+            ToClusterMember::Event {
                 source: EventSource::Member,
                 key,
                 epoch: Epoch(1),
@@ -379,7 +384,7 @@ mod tests {
         };
         assert!(is_request(refused_request), "{refused_request:?}");
         for (item, expected) in [(one, 1), (other, 2)] {
-            let ToMember::Session { owner, session, message, .. } = item else { panic!("{item:?}") };
+            let ToClusterMember::Session { owner, session, message, .. } = item else { panic!("{item:?}") };
             assert_eq!((owner, session.serial), (&Some(user()), expected));
             assert!(matches!(message, ToSession::Outbound { attachment, .. } if *attachment == expected));
         }
@@ -392,7 +397,11 @@ mod tests {
     fn frames_name_the_table_by_which_they_were_routed() {
         let link = |me: u64, peer: u64| {
             let name = format!("m{me}").into();
-            Link::new(0, LinkSettings { cluster: 1, me: MemberId(me), name, peer: MemberId(peer) }, 1)
+            Link::new(
+                0,
+                LinkSettings { cluster: 1, me: ClusterMemberId(me), name, peer: ClusterMemberId(peer) },
+                1,
+            )
         };
         let channel = LinkChannel::new(link(1, 2), WireVersion::V2);
         let mut peer = link(2, 1);
@@ -417,7 +426,8 @@ mod tests {
 
     #[test]
     fn closed_link_returns_its_messages() {
-        let settings = LinkSettings { cluster: 1, me: MemberId(1), name: "a".into(), peer: MemberId(2) };
+        let settings =
+            LinkSettings { cluster: 1, me: ClusterMemberId(1), name: "a".into(), peer: ClusterMemberId(2) };
         let channel =
             LinkChannel::new(Link::new(0, settings, 1), WireVersion::common(WireVersion::RANGE).unwrap());
         assert!(channel.send(1, vec![request(1)]).is_ok());

@@ -20,7 +20,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use stentor_cluster::limits::{CONNECT_TIMEOUT_MS, PEER_TIMEOUT_MS};
 use stentor_cluster::link::LinkEvent;
-use stentor_engine::MemberId;
+use stentor_engine::ClusterMemberId;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsStream;
@@ -35,7 +35,7 @@ const BLOCKED_CHECK_MS: u64 = 20;
 
 struct LinkDriver {
     links_state: Arc<ClusterLinks>,
-    member: MemberId,
+    member: ClusterMemberId,
     channel: Arc<LinkChannel>,
 }
 
@@ -43,7 +43,7 @@ struct LinkDriver {
 pub(in crate::cluster) async fn run(
     shared: Arc<RuntimeShared>,
     links_state: Arc<ClusterLinks>,
-    member: MemberId,
+    member: ClusterMemberId,
     channel: Arc<LinkChannel>,
     target: LinkTarget,
 ) {

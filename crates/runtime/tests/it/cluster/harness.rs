@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use stentor_cluster::GossipKeys;
 use stentor_engine::{
-    CommandReply, EntityCommand, EntityKey, MemberId, RegistryRequest, RegistryResponse, RoutingTable, Slot,
+    ClusterMemberId, CommandReply, EntityCommand, EntityKey, RegistryRequest, RegistryResponse, RoutingTable,
+    Slot,
 };
 use stentor_entities::KINDS;
 use stentor_entity_core::{HostProfile, Hosts, UserLimits, VirtualHost};
@@ -63,8 +64,8 @@ pub(crate) struct InProcessCluster {
     pub(crate) store: FlakyRegister,
 }
 
-pub(crate) struct InProcessMember {
-    pub(crate) id: MemberId,
+pub(crate) struct InProcessClusterMember {
+    pub(crate) id: ClusterMemberId,
     pub(crate) handle: ClusterHandle,
     pub(crate) runtime: Runtime,
 }
@@ -107,14 +108,14 @@ impl InProcessCluster {
         }
     }
 
-    pub(crate) async fn start(&self, name: &str) -> Result<InProcessMember, ClusterJoinError> {
+    pub(crate) async fn start(&self, name: &str) -> Result<InProcessClusterMember, ClusterJoinError> {
         self.start_with(self.config(name)).await
     }
 
     pub(crate) async fn start_with(
         &self,
         config: ClusterConfig,
-    ) -> Result<InProcessMember, ClusterJoinError> {
+    ) -> Result<InProcessClusterMember, ClusterJoinError> {
         let joined = ClusterJoiner::join(config, Box::new(self.store.clone())).await?;
         let id = joined.member();
         let backend = self.store.backend.backend(LaneId { member: id, lane: 0 }).expect("a lane");
@@ -125,11 +126,11 @@ impl InProcessCluster {
         let runtime = runtime.expect("it starts");
         runtime.shared().set_member_request_handler(handle_member_request);
         let handle = joined.run(runtime.shared());
-        Ok(InProcessMember { id, handle, runtime })
+        Ok(InProcessClusterMember { id, handle, runtime })
     }
 
     /// Starts members with these names, and waits until they have shared the slots.
-    pub(crate) async fn start_members(&self, names: &[&str]) -> Vec<InProcessMember> {
+    pub(crate) async fn start_members(&self, names: &[&str]) -> Vec<InProcessClusterMember> {
         let mut members = Vec::new();
         for name in names {
             members.push(self.start(name).await.expect("it joins"));
@@ -139,9 +140,10 @@ impl InProcessCluster {
     }
 }
 
-fn is_fair(table: &RoutingTable, members: &[&InProcessMember]) -> bool {
+fn is_fair(table: &RoutingTable, members: &[&InProcessClusterMember]) -> bool {
     let share = usize::from(Slot::COUNT) / members.len();
-    let is_fair = |member: &&InProcessMember| table.slots_of(member.id).count().abs_diff(share) * 5 <= share;
+    let is_fair =
+        |member: &&InProcessClusterMember| table.slots_of(member.id).count().abs_diff(share) * 5 <= share;
     table.members().len() == members.len() && members.iter().all(is_fair)
 }
 
@@ -151,7 +153,7 @@ fn is_stable(status: &ClusterStatus) -> bool {
 }
 
 /// Waits until exactly these members exist, each has its share of the slots, and no slot is moving.
-pub(crate) async fn settled(members: &[&InProcessMember]) {
+pub(crate) async fn settled(members: &[&InProcessClusterMember]) {
     until("each has its share", || async {
         let mut is_settled = true;
         for member in members {
@@ -181,7 +183,7 @@ fn handle_member_request(
     })
 }
 
-impl InProcessMember {
+impl InProcessClusterMember {
     pub(crate) async fn request(&self, user: &EntityKey, command: EntityCommand) -> Option<CommandReply> {
         self.runtime.handle().request(user.clone(), command).await
     }

@@ -4,9 +4,9 @@ use super::harness::{EMPTY, InProcessCluster, create, settled, until, users};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use stentor_cluster::MembershipEnd;
+use stentor_cluster::ClusterMembershipEnd;
 use stentor_engine::{CommandReply, EntityCommand};
-use stentor_runtime::cluster::{ClusterJoinError, MemberLiveness, MembershipEndedError};
+use stentor_runtime::cluster::{ClusterJoinError, ClusterMemberLiveness, ClusterMembershipEndedError};
 use stentor_xmpp::BareJid;
 
 #[actix_rt::test]
@@ -22,7 +22,7 @@ async fn members_share_slots_and_forward_requests() {
     }
     until("gossip knows all", || async {
         let status = a.status().await;
-        status.members.iter().all(|member| member.liveness == MemberLiveness::Alive)
+        status.members.iter().all(|member| member.liveness == ClusterMemberLiveness::Alive)
     })
     .await;
     let status = a.status().await;
@@ -49,7 +49,7 @@ async fn others_take_over_a_dead_members_users() {
     }
     let lost: Vec<_> = users().into_iter().filter(|user| b.owns(user)).collect();
     b.handle.abandon();
-    assert_eq!(b.handle.ended().await, MembershipEnd::Left);
+    assert_eq!(b.handle.ended().await, ClusterMembershipEnd::Left);
     // At this moment no member owns these users.
     for user in &lost {
         assert_eq!(a.request(user, EntityCommand::Describe).await, Some(EMPTY), "{user:?}");
@@ -84,7 +84,7 @@ async fn users_are_served_while_a_member_drains() {
     // After this, every message that others had sent to this member has been returned.
     b.runtime.handle().end_sessions().await;
     b.handle.leave();
-    assert_eq!(b.handle.ended().await, MembershipEnd::Left);
+    assert_eq!(b.handle.ended().await, ClusterMembershipEnd::Left);
     b.handle.stopped().await;
     settled(&[a, c]).await;
     is_over.store(true, Ordering::SeqCst);
@@ -178,7 +178,7 @@ async fn member_with_a_duplicate_name_is_refused() {
     let cluster = InProcessCluster::new();
     let members = cluster.start_members(&["a"]).await;
     let second = cluster.start("a").await.err();
-    let expected = MembershipEndedError(MembershipEnd::NameInUse { name: "a".into() });
+    let expected = ClusterMembershipEndedError(ClusterMembershipEnd::NameInUse { name: "a".into() });
     assert!(matches!(&second, Some(ClusterJoinError::Ended(error)) if *error == expected), "{second:?}");
     settled(&members.iter().collect::<Vec<_>>()).await;
 }

@@ -1,19 +1,19 @@
 //! Connections between members break and are made again.
 
 use super::ca::ClusterTestCa;
-use super::harness::{EMPTY, InProcessCluster, InProcessMember, create, settled, until, users};
+use super::harness::{EMPTY, InProcessCluster, InProcessClusterMember, create, settled, until, users};
 use super::proxy::LinkProxy;
 use actix::{Actor, Context, Handler};
 use std::net::Ipv4Addr;
 use stentor_cluster::GossipKeys;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_runtime::SessionMessage;
-use stentor_runtime::cluster::{ClusterEndpoint, MemberLiveness};
+use stentor_runtime::cluster::{ClusterEndpoint, ClusterMemberLiveness};
 use tokio::sync::mpsc;
 use zeroize::Zeroizing;
 
 /// Two members. The first one reaches the second through a proxy.
-async fn pair(cluster: &InProcessCluster) -> (InProcessMember, InProcessMember, LinkProxy) {
+async fn pair(cluster: &InProcessCluster) -> (InProcessClusterMember, InProcessClusterMember, LinkProxy) {
     let proxy = LinkProxy::new().await;
     let a = cluster.start("a").await.expect("it joins");
     let mut config = cluster.config("b");
@@ -74,8 +74,9 @@ impl Handler<SessionMessage> for SessionStub {
 async fn sessions_of_unreachable_users_end() {
     let cluster = InProcessCluster::new();
     let (a, b, proxy) = pair(&cluster).await;
-    let user_of =
-        |member: &InProcessMember| users().into_iter().find(|user| member.owns(user)).expect("there is one");
+    let user_of = |member: &InProcessClusterMember| {
+        users().into_iter().find(|user| member.owns(user)).expect("there is one")
+    };
     let mut clients = Vec::new();
     for user in [user_of(&a), user_of(&b)] {
         let (sender, receiver) = mpsc::unbounded_channel();
@@ -131,7 +132,7 @@ async fn gossip_keys_can_be_replaced() {
         [a, b]
             .iter()
             .flat_map(|status| &status.members)
-            .all(|member| member.liveness == MemberLiveness::Alive)
+            .all(|member| member.liveness == ClusterMemberLiveness::Alive)
     })
     .await;
 }

@@ -1,14 +1,16 @@
 //! Connections to a member's ports from programs that are not members.
 
 use super::ca::ClusterTestCa;
-use super::harness::{EMPTY, InProcessCluster, InProcessMember, create, settled, until, users};
+use super::harness::{EMPTY, InProcessCluster, InProcessClusterMember, create, settled, until, users};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use sha2::{Digest, Sha256};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use stentor_cluster::wire::{LinkHello, ReceivedCounts};
-use stentor_engine::{CommandReply, EntityCommand, MemberId, MemberInfo, RegistryRequest, RegistryResponse};
+use stentor_engine::{
+    ClusterMemberId, ClusterMemberInfo, CommandReply, EntityCommand, RegistryRequest, RegistryResponse,
+};
 use stentor_runtime::cluster::{ClusterCertificates, ClusterJoinError, ClusterTlsError};
 use stentor_store::ClusterRegister;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,7 +24,7 @@ fn cluster(name: &str) -> u64 {
 }
 
 /// The hello frame that a connecting member sends.
-fn hello(from: MemberId, name: &str, to: &InProcessMember) -> LinkHello {
+fn hello(from: ClusterMemberId, name: &str, to: &InProcessClusterMember) -> LinkHello {
     LinkHello {
         wire: stentor_cluster::wire::WireVersion::RANGE,
         cluster: cluster("c1"),
@@ -33,14 +35,14 @@ fn hello(from: MemberId, name: &str, to: &InProcessMember) -> LinkHello {
     }
 }
 
-fn link(of: &InProcessMember) -> SocketAddr {
+fn link(of: &InProcessClusterMember) -> SocketAddr {
     of.handle.table().member(of.id).expect("a member").info.link
 }
 
 /// Connects to the member with this name, and presents these certificates.
 async fn connect(
     material: ClusterCertificates,
-    to: &InProcessMember,
+    to: &InProcessClusterMember,
     name: &str,
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
@@ -66,7 +68,7 @@ async fn send_and_read(mut stream: TlsStream<TcpStream>, bytes: &[u8]) -> Vec<u8
     response
 }
 
-async fn wait_for_refusal(by: &InProcessMember, kind: &'static str) {
+async fn wait_for_refusal(by: &InProcessClusterMember, kind: &'static str) {
     until(kind, || async { by.status().await.refused_connections.get(kind).is_some_and(|count| *count > 0) })
         .await;
 }
@@ -91,7 +93,7 @@ async fn unauthenticated_peer_is_refused_with_the_right_reason() {
 
     let cases = [
         ("other-cluster", "a", LinkHello { cluster: cluster("c2"), ..hello(a.id, "a", b) }),
-        ("other-member", "a", LinkHello { to: MemberId(99), ..hello(a.id, "a", b) }),
+        ("other-member", "a", LinkHello { to: ClusterMemberId(99), ..hello(a.id, "a", b) }),
         ("unknown-member", "x", hello(a.id, "x", b)),
         ("name", "x", hello(a.id, "a", b)),
         ("no-version", "a", LinkHello { wire: (8, 9), ..hello(a.id, "a", b) }),
@@ -166,7 +168,7 @@ async fn random_bytes_do_not_harm_a_member() {
     let mut register = cluster.store.clone();
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
     let a_info = a.handle.table().member(a.id).expect("a member").info.clone();
-    let info = MemberInfo { name: "z".into(), link: nowhere, gossip: nowhere, ..a_info };
+    let info = ClusterMemberInfo { name: "z".into(), link: nowhere, gossip: nowhere, ..a_info };
     let RegistryResponse::Joined { member: z, .. } = register.request(&RegistryRequest::Join(info)) else {
         panic!("its name is free")
     };

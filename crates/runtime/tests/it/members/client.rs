@@ -1,6 +1,6 @@
 //! A session without a socket. It runs on an arbiter of a member.
 
-use super::pair::PairedMember;
+use super::pair::PairedClusterMember;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message};
 use stentor_engine::{
     AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, StreamEnd, StreamId,
@@ -18,7 +18,7 @@ pub(crate) struct SocketlessClient {
 
 impl SocketlessClient {
     /// Logs in at a member with this resource, and sends presence.
-    pub(crate) async fn online(member: &PairedMember, user: &str, resource: &'static str) -> Self {
+    pub(crate) async fn online(member: &PairedClusterMember, user: &str, resource: &'static str) -> Self {
         let mut client = Self::start(member, user, AttachRequest::Bind(resource.into())).await;
         client.receive_until("bound").await;
         client.send("<presence/>").await;
@@ -27,11 +27,11 @@ impl SocketlessClient {
     }
 
     /// Asks a member to resume a stream, and acknowledges nothing.
-    pub(crate) async fn resuming(member: &PairedMember, user: &str, stream: StreamId) -> Self {
+    pub(crate) async fn resuming(member: &PairedClusterMember, user: &str, stream: StreamId) -> Self {
         Self::start(member, user, AttachRequest::Resume(stream, StanzaCounter::default())).await
     }
 
-    async fn start(member: &PairedMember, user: &str, attach_request: AttachRequest) -> Self {
+    async fn start(member: &PairedClusterMember, user: &str, attach_request: AttachRequest) -> Self {
         let (sender, received) = mpsc::unbounded_channel();
         let (started, address) = tokio::sync::oneshot::channel();
         let user = EntityKey::User(BareJid::parse(user).expect("a JID"));

@@ -1,7 +1,7 @@
 //! Slots that move, and the messages that are in flight to them.
 
 use super::client::SocketlessClient;
-use super::pair::{A, ARBITERS, B, MemberPair, PairedMember, change, pair};
+use super::pair::{A, ARBITERS, B, ClusterMemberPair, PairedClusterMember, change, pair};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
@@ -9,14 +9,14 @@ use stentor_cluster::wire::EventSource;
 use stentor_engine::{
     CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, SessionKey, Slot, StreamId,
 };
-use stentor_runtime::{ArbiterReport, ToMember};
+use stentor_runtime::{ArbiterReport, ToClusterMember};
 use stentor_xmpp::BareJid;
 
 fn user() -> EntityKey {
     EntityKey::User(BareJid::parse("romeo@a.example").expect("a JID"))
 }
 
-async fn request(member: &PairedMember, command: EntityCommand) -> Option<CommandReply> {
+async fn request(member: &PairedClusterMember, command: EntityCommand) -> Option<CommandReply> {
     member.runtime.handle().request(user(), command).await
 }
 
@@ -113,7 +113,7 @@ async fn quiesced_slot_that_stays_replies_and_keeps_its_sessions() {
 }
 
 /// Waits until the user has a stream that can be resumed.
-async fn wait_for_resumable_stream(member: &PairedMember) {
+async fn wait_for_resumable_stream(member: &PairedClusterMember) {
     loop {
         let reply = request(member, EntityCommand::ListSessions).await;
         let Some(CommandReply::Sessions(sessions)) = reply else { panic!("no sessions: {reply:?}") };
@@ -167,7 +167,10 @@ enum DisconnectTiming {
 }
 
 /// The user belongs to member A and moves to member B. `of` is the member of the client's session.
-async fn check_disconnect_during_slot_move(of: fn(&MemberPair) -> &PairedMember, when: DisconnectTiming) {
+async fn check_disconnect_during_slot_move(
+    of: fn(&ClusterMemberPair) -> &PairedClusterMember,
+    when: DisconnectTiming,
+) {
     let mut pair = pair().await;
     assert_eq!(request(&pair.a, create()).await, Some(CommandReply::Done));
     let stream = StreamId(7);
@@ -252,7 +255,7 @@ async fn remote_session_ends_when_its_link_is_full() {
     pair.is_full.store(true, Ordering::Release);
     let session = SessionKey { member: B, arbiter: 0, serial: 1 };
     let event = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
-    let bind = ToMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event };
+    let bind = ToClusterMember::Event { source: EventSource::Member, key: user(), epoch: Epoch(1), event };
     pair.a.runtime.shared().dispatch_from_member(B, vec![bind]);
     // Before the second reply, the returned messages have been handled.
     for _ in 0..2 {
@@ -267,7 +270,7 @@ fn juliet() -> EntityKey {
 }
 
 /// Waits until the log has this number of entries of this kind.
-async fn logged(pair: &MemberPair, kind: &str, count: usize) {
+async fn logged(pair: &ClusterMemberPair, kind: &str, count: usize) {
     let is_kind = |other: &&&str| **other == kind;
     while pair.log.lock().expect("unharmed").iter().filter(is_kind).count() < count {
         tokio::task::yield_now().await;

@@ -4,24 +4,26 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use stentor_engine::{MemberId, MemberInfo, RoutingTable, RoutingTableChange, Slot, ToSession};
+use stentor_engine::{ClusterMemberId, ClusterMemberInfo, RoutingTable, RoutingTableChange, Slot, ToSession};
 use stentor_entities::KINDS;
 use stentor_entity_core::{FederationConfig, HostProfile, Hosts, UserLimits, VirtualHost};
-use stentor_runtime::{ArbiterReport, ClusterMembership, MemberTransport, Runtime, RuntimeShared, ToMember};
+use stentor_runtime::{
+    ArbiterReport, ClusterMemberTransport, ClusterMembership, Runtime, RuntimeShared, ToClusterMember,
+};
 use stentor_store::{MemoryBackend, Store};
 use tokio::sync::mpsc;
 
-pub(crate) const A: MemberId = MemberId(1);
-pub(crate) const B: MemberId = MemberId(2);
+pub(crate) const A: ClusterMemberId = ClusterMemberId(1);
+pub(crate) const B: ClusterMemberId = ClusterMemberId(2);
 
-type MemberRuntimes = Arc<OnceLock<HashMap<MemberId, Arc<RuntimeShared>>>>;
+type ClusterMemberRuntimes = Arc<OnceLock<HashMap<ClusterMemberId, Arc<RuntimeShared>>>>;
 
 /// Passes every message directly to the other member.
 struct DirectTransport {
     /// The id of the member that is dead. It neither sends nor receives.
     dead: Arc<AtomicU64>,
-    me: MemberId,
-    others: MemberRuntimes,
+    me: ClusterMemberId,
+    others: ClusterMemberRuntimes,
     reports: mpsc::UnboundedSender<ArbiterReport>,
     /// The kinds of the messages to other members, and the reports that a handover is complete.
     log: Arc<Mutex<Vec<&'static str>>>,
@@ -29,24 +31,31 @@ struct DirectTransport {
     is_full: Arc<AtomicBool>,
 }
 
-impl MemberTransport for DirectTransport {
-    fn send(&self, member: MemberId, _version: u64, items: Vec<ToMember>) -> Vec<ToMember> {
+impl ClusterMemberTransport for DirectTransport {
+    fn send(
+        &self,
+        member: ClusterMemberId,
+        _version: u64,
+        items: Vec<ToClusterMember>,
+    ) -> Vec<ToClusterMember> {
         let dead = self.dead.load(Ordering::Relaxed);
         if dead == self.me.0 || dead == member.0 {
             return Vec::new();
         }
-        let is_end = |item: &ToMember| matches!(item, ToMember::Session { message: ToSession::End(_), .. });
+        let is_end = |item: &ToClusterMember| {
+            matches!(item, ToClusterMember::Session { message: ToSession::End(_), .. })
+        };
         if self.is_full.load(Ordering::Acquire) && !items.iter().any(is_end) {
             return items;
         }
-        let kind = |item: &ToMember| match item {
+        let kind = |item: &ToClusterMember| match item {
             item if is_end(item) => "end",
-            ToMember::Event { .. } => "event",
-            ToMember::Session { .. } => "session",
-            ToMember::Reply(..) => "reply",
-            ToMember::Request(..) => "question",
-            ToMember::Response(..) => "answer",
-            ToMember::Returned { .. } => "returned",
+            ToClusterMember::Event { .. } => "event",
+            ToClusterMember::Session { .. } => "session",
+            ToClusterMember::Reply(..) => "reply",
+            ToClusterMember::Request(..) => "question",
+            ToClusterMember::Response(..) => "answer",
+            ToClusterMember::Returned { .. } => "returned",
         };
         self.log.lock().expect("nobody panics with it").extend(items.iter().map(kind));
         match self.others.get().and_then(|others| others.get(&member)) {
@@ -71,21 +80,21 @@ impl MemberTransport for DirectTransport {
 /// The threads of each member. Each reports the end of its handover.
 pub(crate) const ARBITERS: usize = 3;
 
-pub(crate) struct PairedMember {
+pub(crate) struct PairedClusterMember {
     pub runtime: Runtime,
     pub reports: mpsc::UnboundedReceiver<ArbiterReport>,
 }
 
-pub(crate) struct MemberPair {
-    pub a: PairedMember,
-    pub b: PairedMember,
+pub(crate) struct ClusterMemberPair {
+    pub a: PairedClusterMember,
+    pub b: PairedClusterMember,
     pub table: Arc<RoutingTable>,
     pub dead: Arc<AtomicU64>,
     pub log: Arc<Mutex<Vec<&'static str>>>,
     pub is_full: Arc<AtomicBool>,
 }
 
-pub(crate) fn change(table: &RoutingTable, moves: Vec<(Slot, MemberId)>) -> Arc<RoutingTable> {
+pub(crate) fn change(table: &RoutingTable, moves: Vec<(Slot, ClusterMemberId)>) -> Arc<RoutingTable> {
     let mut next = table.clone();
     let change = RoutingTableChange { base_version: table.version(), moves, ..RoutingTableChange::default() };
     next.apply(&change).expect("made from this version");
@@ -93,7 +102,7 @@ pub(crate) fn change(table: &RoutingTable, moves: Vec<(Slot, MemberId)>) -> Arc<
 }
 
 /// Two members. Member A owns all slots.
-pub(crate) async fn pair() -> MemberPair {
+pub(crate) async fn pair() -> ClusterMemberPair {
     let host = VirtualHost::new("a.example", HostProfile::default());
     let mut hosts = Hosts::new(&KINDS, vec![host], UserLimits::default(), "0", 0);
     hosts.is_clustered = true;
@@ -107,7 +116,7 @@ pub(crate) async fn pair() -> MemberPair {
         let name = id.0.to_string().into();
         empty.join(
             id,
-            MemberInfo {
+            ClusterMemberInfo {
                 name,
                 link: address,
                 gossip: address,
@@ -119,7 +128,7 @@ pub(crate) async fn pair() -> MemberPair {
         );
     }
     let table = change(&empty, Slot::all().map(|slot| (slot, A)).collect());
-    let runtimes: MemberRuntimes = Arc::default();
+    let runtimes: ClusterMemberRuntimes = Arc::default();
     let log = Arc::<Mutex<Vec<&'static str>>>::default();
     let is_full = Arc::<AtomicBool>::default();
     let mut members = Vec::new();
@@ -134,11 +143,11 @@ pub(crate) async fn pair() -> MemberPair {
         let store = Store::from_backend(Box::new(backend.clone())).expect("the threads start");
         let runtime =
             Runtime::start(ARBITERS as u16, membership, Arc::clone(&hosts), store, Arc::new(|_| None)).await;
-        members.push(PairedMember { runtime: runtime.expect("it starts"), reports });
+        members.push(PairedClusterMember { runtime: runtime.expect("it starts"), reports });
     }
     let b = members.pop().expect("two");
     let a = members.pop().expect("two");
     let known = HashMap::from([(A, a.runtime.shared()), (B, b.runtime.shared())]);
     assert!(runtimes.set(known).is_ok());
-    MemberPair { a, b, table, dead, log, is_full }
+    ClusterMemberPair { a, b, table, dead, log, is_full }
 }

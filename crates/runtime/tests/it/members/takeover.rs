@@ -1,7 +1,7 @@
 //! One member dies, and the other takes over.
 
 use super::client::SocketlessClient;
-use super::pair::{A, ARBITERS, B, MemberPair, PairedMember, pair};
+use super::pair::{A, ARBITERS, B, ClusterMemberPair, PairedClusterMember, pair};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,13 +13,13 @@ const ROMEO: &str = "romeo@a.example";
 const JULIET: &str = "juliet@a.example";
 const MERCUTIO: &str = "mercutio@a.example";
 
-async fn request(member: &PairedMember, user: &str, command: EntityCommand) -> Option<CommandReply> {
+async fn request(member: &PairedClusterMember, user: &str, command: EntityCommand) -> Option<CommandReply> {
     let key = EntityKey::User(BareJid::parse(user).expect("a JID"));
     member.runtime.handle().request(key, command).await
 }
 
 /// Two members. Member A owns all slots. Juliet has both of the others as contacts.
-async fn pair_with_contacts() -> MemberPair {
+async fn pair_with_contacts() -> ClusterMemberPair {
     let pair = pair().await;
     for user in [ROMEO, JULIET, MERCUTIO] {
         let create = EntityCommand::CreateAccount("{\"v\":1}".into());
@@ -34,7 +34,7 @@ async fn pair_with_contacts() -> MemberPair {
 }
 
 /// Member A dies, and member B takes over its slots.
-async fn kill_and_take_over(pair: &mut MemberPair) {
+async fn kill_and_take_over(pair: &mut ClusterMemberPair) {
     pair.dead.store(A.0, Ordering::Relaxed);
     let slots: Arc<[Slot]> = Slot::all().collect();
     let mut table = RoutingTable::clone(&pair.table);

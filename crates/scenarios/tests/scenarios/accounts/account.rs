@@ -4,14 +4,14 @@ use bytes::Bytes;
 use std::sync::Arc;
 use stentor_accounts::User;
 use stentor_engine::{
-    Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, LogId, MemberId, Now,
+    ClusterMemberId, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, FromSession, LogId, Now,
     OutgoingEffect, QueryResult, RequestId, SessionKey, StoreWrite, ToSession,
 };
 use stentor_entities::KINDS;
 use stentor_entity_core::{HostProfile, Hosts, UserLimits, VirtualHost};
 use stentor_xmpp::{BareJid, Stanza};
 
-const SESSION: SessionKey = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+const SESSION: SessionKey = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 };
 
 /// A user whose account is not in the store: it was never created, or it was removed.
 fn new_user(now: Now) -> User {

@@ -6,7 +6,7 @@ use super::groups::{
 };
 use serde_json::{Value, json};
 use stentor_engine::{EntityCommand, EntityKey, FormatLevel, InterfaceVersion, QueryResult};
-use stentor_entity_core::groups::{self, GroupEdit, MemberState, restricting_groups, restriction_query};
+use stentor_entity_core::groups::{self, GroupEdit, GroupMemberState, restricting_groups, restriction_query};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RestoreAccount, TrashAccount};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, affiliation_query};
@@ -14,19 +14,19 @@ use stentor_entity_core::scripts::ScriptHook;
 use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
 use stentor_scenarios::{Scenario, bare, webhook};
 
-const DORMANT: [MemberState; 2] = [MemberState::Disabled, MemberState::Deleted];
+const DORMANT: [GroupMemberState; 2] = [GroupMemberState::Disabled, GroupMemberState::Deleted];
 
-fn leaves(scenario: &mut Scenario, client: &str, state: MemberState) {
+fn leaves(scenario: &mut Scenario, client: &str, state: GroupMemberState) {
     let request = match state {
-        MemberState::Deleted => TrashAccount { erase_at: u64::MAX }.to_iq(),
+        GroupMemberState::Deleted => TrashAccount { erase_at: u64::MAX }.to_iq(),
         _ => DisableAccount { reason: None, cause: None }.to_iq(),
     };
     scenario.command(client, EntityCommand::Request(request));
 }
 
-fn returns(scenario: &mut Scenario, client: &str, state: MemberState) {
+fn returns(scenario: &mut Scenario, client: &str, state: GroupMemberState) {
     let request = match state {
-        MemberState::Deleted => RestoreAccount {}.to_iq(),
+        GroupMemberState::Deleted => RestoreAccount {}.to_iq(),
         _ => EnableAccount {}.to_iq(),
     };
     scenario.command(client, EntityCommand::Request(request));
@@ -98,7 +98,7 @@ fn deletion_and_restoration_are_changes_of_membership_only_for_a_receiver_of_0_3
         |name, written_for| Webhook { written_for, ..webhook(name, &[WebhookEventKind::RoomMembership]) };
     scenario.has_webhooks(&[hook("old", Some(InterfaceVersion::V0_3)), hook("new", None)]);
     for (state, expected) in
-        [(MemberState::Disabled, json!([])), (MemberState::Deleted, json!(["none", "member"]))]
+        [(GroupMemberState::Disabled, json!([])), (GroupMemberState::Deleted, json!(["none", "member"]))]
     {
         leaves(&mut scenario, BERT, state);
         scenario.restarts();
@@ -123,7 +123,7 @@ fn dormant_member_is_a_contact_of_exactly_its_present_colleagues_for_a_script() 
     let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
     sets(&mut scenario, "sales", false, &[ANNA, BERT]);
     admits_only_contacts(&mut scenario);
-    leaves(&mut scenario, BERT, MemberState::Disabled);
+    leaves(&mut scenario, BERT, GroupMemberState::Disabled);
     assert_eq!([ANNA, CARL].map(|sender| writes(&mut scenario, sender, BERT, "Hello")), [true, false]);
 
     roster(&mut scenario, CARL);
@@ -138,7 +138,7 @@ fn hidden_items_wait_for_the_upgrade_and_are_added_by_its_end() {
     scenario.hosts_mut().level = FormatLevel::PREVIOUS;
     sets(&mut scenario, "sales", false, &[ANNA, BERT]);
     admits_only_contacts(&mut scenario);
-    leaves(&mut scenario, BERT, MemberState::Disabled);
+    leaves(&mut scenario, BERT, GroupMemberState::Disabled);
     assert!(!writes(&mut scenario, ANNA, BERT, "Hello"));
 
     scenario.hosts_mut().level = FormatLevel::NEWEST;
@@ -155,11 +155,11 @@ fn dormant_members_neither_count_nor_hear_of_other_members() {
         (0..groups::CONTACTS_MAX).map(|number| format!("p{number}@a.example")).collect();
     for leaver in &leavers {
         scenario.account(leaver);
-        leaves(&mut scenario, leaver, MemberState::Disabled);
+        leaves(&mut scenario, leaver, GroupMemberState::Disabled);
     }
     let mut all = people(&scenario, &Vec::from_iter(leavers.iter().map(String::as_str).chain([ANNA, BERT])));
     for leaver in &mut all[..leavers.len()] {
-        leaver.state = MemberState::Disabled;
+        leaver.state = GroupMemberState::Disabled;
     }
     edits(&mut scenario, "sales", put("sales", false, all));
     assert_eq!(roster(&mut scenario, ANNA), ["bert both SALES"]);
@@ -204,7 +204,7 @@ const OPERATIONS: [fn(&mut Scenario); 8] = [
 ];
 
 /// Bert's groups, rank, reach and contacts after some operations, during which he is in this state.
-fn outcome(operations: &[usize], state: MemberState) -> String {
+fn outcome(operations: &[usize], state: GroupMemberState) -> String {
     let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
     sets(&mut scenario, "choir", false, &[CARL]);
@@ -242,7 +242,7 @@ fn leaving_and_returning_around_any_operations_changes_nothing() {
     let length = if std::env::var_os("STENTOR_FULL").is_some() { 3 } else { 2 };
     for number in 0..count.pow(length) {
         let operations: Vec<usize> = (0..length).map(|place| number / count.pow(place) % count).collect();
-        let expected = outcome(&operations, MemberState::Active);
+        let expected = outcome(&operations, GroupMemberState::Active);
         for state in DORMANT {
             assert_eq!(outcome(&operations, state), expected, "{operations:?} while {state:?}");
         }

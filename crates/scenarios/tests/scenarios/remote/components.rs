@@ -1,7 +1,7 @@
 //! A component (XEP-0114): a remote domain that connects by itself.
 
 use super::scenario::RemoteScenario;
-use stentor_engine::{EntityEvent, FromSession, MemberId, SessionKey};
+use stentor_engine::{ClusterMemberId, EntityEvent, FromSession, SessionKey};
 use stentor_xmpp::Stanza;
 
 impl RemoteScenario {
@@ -12,7 +12,7 @@ impl RemoteScenario {
 
     fn says(&mut self, serial: u64, message: FromSession) -> Vec<String> {
         self.handle(EntityEvent::Session(
-            SessionKey { member: MemberId(serial), arbiter: 0, serial },
+            SessionKey { member: ClusterMemberId(serial), arbiter: 0, serial },
             message,
         ))
     }
@@ -46,7 +46,7 @@ fn newer_component_connection_gets_unconfirmed_stanzas() {
     assert_eq!(scenario.after(100), ["end conflict", "bound", "send 1", "send ping"]);
     assert!(scenario.says(1, FromSession::Aborted).is_empty(), "the older one is no matter any more");
     assert_eq!(scenario.message(2, Some(1)), ["send 2"]);
-    scenario.handle(EntityEvent::MemberLost { member: MemberId(2), was_previous_owner: false });
+    scenario.handle(EntityEvent::MemberLost { member: ClusterMemberId(2), was_previous_owner: false });
     assert_eq!(scenario.binds(3), ["bound", "send 1", "send 2", "send ping"]);
 }
 

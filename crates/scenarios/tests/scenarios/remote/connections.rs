@@ -3,7 +3,7 @@
 use super::scenario::RemoteScenario;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{
-    EntityEvent, EntityKey, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, MemberId,
+    ClusterMemberId, EntityEvent, EntityKey, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId,
     OutgoingEffect, SessionKey, ToSession,
 };
 use stentor_xmpp::{BareJid, Stanza};
@@ -69,11 +69,14 @@ impl ComponentPool {
 
     fn connects(&mut self, serial: u64) {
         let bind = FromSession::Bind { resource: serial.to_string().into(), peer: None };
-        self.handle(EntityEvent::Session(SessionKey { member: MemberId(serial), arbiter: 0, serial }, bind));
+        self.handle(EntityEvent::Session(
+            SessionKey { member: ClusterMemberId(serial), arbiter: 0, serial },
+            bind,
+        ));
     }
 
     fn dies(&mut self, number: u64) {
-        self.handle(EntityEvent::MemberLost { member: MemberId(number), was_previous_owner: false });
+        self.handle(EntityEvent::MemberLost { member: ClusterMemberId(number), was_previous_owner: false });
     }
 
     fn advance_time(&mut self, milliseconds: u64) {

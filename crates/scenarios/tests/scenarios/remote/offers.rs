@@ -2,7 +2,7 @@
 
 use super::scenario::RemoteScenario;
 use stentor_engine::{
-    EntityCommand, EntityEvent, FromSession, MemberId, PeerDisconnect, RequestId, SessionKey,
+    ClusterMemberId, EntityCommand, EntityEvent, FromSession, PeerDisconnect, RequestId, SessionKey,
 };
 use stentor_xmpp::Stanza;
 
@@ -16,7 +16,7 @@ impl RemoteScenario {
 
     fn inbound_session_event(&mut self, member: u64, message: FromSession) -> Vec<String> {
         self.handle(EntityEvent::Session(
-            SessionKey { member: MemberId(member), arbiter: 0, serial: member },
+            SessionKey { member: ClusterMemberId(member), arbiter: 0, serial: member },
             message,
         ))
     }
@@ -68,7 +68,7 @@ fn loss_of_inbound_stream_loses_no_message() {
     // The connection fails, so the stream that the other server opened is used again.
     assert_eq!(scenario.lost(PeerDisconnect::Failed), ["send 1", "send ping"]);
     assert_eq!(
-        scenario.handle(EntityEvent::MemberLost { member: MemberId(2), was_previous_owner: false }),
+        scenario.handle(EntityEvent::MemberLost { member: ClusterMemberId(2), was_previous_owner: false }),
         ["connect capulet.example"]
     );
     assert_eq!(scenario.ready(true), ["send 1"]);

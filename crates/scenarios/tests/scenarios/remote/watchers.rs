@@ -1,7 +1,7 @@
 //! Users who have contacts at a domain that became unreachable. They exchange presence again once it is reachable.
 
 use super::scenario::RemoteScenario;
-use stentor_engine::{EntityEvent, FromSession, MemberId, PeerDisconnect, SessionKey, StreamEnd};
+use stentor_engine::{ClusterMemberId, EntityEvent, FromSession, PeerDisconnect, SessionKey, StreamEnd};
 
 /// A scenario in which Juliet is online, and the remote server knows it. The nurse was online.
 fn with_online_watcher() -> RemoteScenario {
@@ -75,7 +75,7 @@ fn loss_of_an_offered_stream_is_noticed() {
         (FromSession::Detached { attachment: 0, end: StreamEnd::Lost }, Some("connect capulet.example")),
     ] {
         let mut scenario = RemoteScenario::new();
-        let session = SessionKey { member: MemberId(1), arbiter: 0, serial: 1 };
+        let session = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 1 };
         let bind = FromSession::Bind { resource: "capulet.example".into(), peer: None };
         scenario.handle(EntityEvent::Session(session, bind));
         sends_presence(&mut scenario, "juliet", "");

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use stentor_accounts::User;
 use stentor_engine::{
-    EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, FromSession, MemberId, Now,
+    ClusterMemberId, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardedStanza, FromSession, Now,
     OutgoingEffect, QueryResult, RequestId, SessionKey, Shell, ShellOutput, StoreQuery, StoreWrite,
     StreamEnd, StreamId, ToSession, WriteBatch,
 };
@@ -292,7 +292,7 @@ fn check_header(from: &EntityKey, to: &EntityKey, stanza: &Stanza) {
 }
 
 fn session(index: usize) -> SessionKey {
-    SessionKey { member: MemberId(1), arbiter: 0, serial: index as u64 }
+    SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: index as u64 }
 }
 
 /// The store in which a scenario starts.

@@ -9,7 +9,7 @@ use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount};
 use stentor_entity_core::protocol::declarations::{
-    DeclaredPerson, DescribeMembers, MemberDescriptions, RoomDeclaration, SubscriptionObstacle,
+    DeclaredPerson, DescribeRoomMembers, RoomDeclaration, RoomMemberDescriptions, SubscriptionObstacle,
     SubscriptionState,
 };
 use stentor_entity_core::room_model::RoomAffiliation;
@@ -54,8 +54,8 @@ pub(super) fn describe(
     room: &str,
     jid: &str,
 ) -> (RoomAffiliation, String, SubscriptionState) {
-    let response = request(scenario, room, DescribeMembers { people: vec![jid.to_owned()] }.to_iq());
-    let member = MemberDescriptions::from_stanza(&response).unwrap().all.pop().unwrap();
+    let response = request(scenario, room, DescribeRoomMembers { people: vec![jid.to_owned()] }.to_iq());
+    let member = RoomMemberDescriptions::from_stanza(&response).unwrap().all.pop().unwrap();
     (member.affiliation, member.nick, member.subscription)
 }
 

@@ -1,6 +1,6 @@
 //! Messages that arrive while a client logs in, and concurrent logins.
 
-use stentor_engine::{EntityCommand, EntityEvent, FromSession, MemberId, SessionKey};
+use stentor_engine::{ClusterMemberId, EntityCommand, EntityEvent, FromSession, SessionKey};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::BeginSession;
@@ -239,7 +239,7 @@ fn stored_messages_come_before_those_to_the_full_address() {
 #[test]
 fn aborted_login_does_not_take_over_the_resource() {
     let mut scenario = Scenario::online(&[ALICE]);
-    let gone = SessionKey { member: MemberId(1), arbiter: 0, serial: 9_999 };
+    let gone = SessionKey { member: ClusterMemberId(1), arbiter: 0, serial: 9_999 };
     let bind = FromSession::Bind { resource: "x".into(), peer: None };
     scenario.dispatch(key(ALICE), EntityEvent::Session(gone, bind));
     scenario.dispatch(key(ALICE), EntityEvent::Session(gone, FromSession::Aborted));

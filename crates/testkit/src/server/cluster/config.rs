@@ -1,6 +1,6 @@
 //! The configuration of a member.
 
-use super::{TestCluster, TestMember};
+use super::{TestCluster, TestClusterMember};
 use crate::database::TestDatabase;
 use crate::server::{ClientPorts, DOMAIN};
 use std::fs;
@@ -15,8 +15,9 @@ impl TestCluster {
     }
 
     fn configuration(&self, name: &str, host_settings: &str) -> String {
-        let TestMember { listeners: ClientPorts { starttls, direct }, http, web, database: proxy, .. } =
-            self.member(name);
+        let TestClusterMember {
+            listeners: ClientPorts { starttls, direct }, http, web, database: proxy, ..
+        } = self.member(name);
         let chain = &self.files.chain;
         let key = &self.files.key;
         let TestDatabase { engine, user, name: database, .. } = &self.database;
