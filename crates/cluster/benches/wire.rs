@@ -10,7 +10,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 use stentor_cluster::wire::{EventSource, Frame, FramePayload, WireVersion, encode};
 use stentor_engine::{
-    ClusterMemberId, EntityEvent, EntityKey, Epoch, ForwardId, ForwardedStanza, LogId, SessionKey, Slot,
+    ClusterMemberId, EntityEvent, EntityKey, Epoch, ForwardedStanza, LogId, OutboxEntryId, SessionKey, Slot,
     ToSession,
 };
 use stentor_xmpp::{BareJid, Stanza};
@@ -62,7 +62,7 @@ fn main() {
         target: user("juliet@capulet.example"),
         epoch: Epoch(5),
         event: EntityEvent::Forward(ForwardedStanza {
-            name: ForwardId { sender: user("romeo@montague.example"), id: LogId(70_000) },
+            name: OutboxEntryId { sender: user("romeo@montague.example"), id: LogId(70_000) },
             previous: Some(LogId(69_999)),
             stanza: Stanza::parse(STANZA).expect("a stanza"),
         }),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::Config;
 use super::host::HostConfig;
 use super::listen::{ADDRESSES, any_address};
-use super::rule::{BoolRule, ContactUriRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::rule::{BoolRule, ContactUriRule, IntegerRule, ListSettingRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
 use super::tree::{ConfigNode, ConfigTable};
 
@@ -52,7 +52,7 @@ impl ConfigSection for AcmeConfig {
             "contact",
             &FieldBinding(
                 |acme: &mut Self| &mut acme.contact,
-                ListRule { item: ContactUriRule, min: 0, max: 8 },
+                ListSettingRule { item: ContactUriRule, min: 0, max: 8 },
             ),
         ),
         restart("listen", &FieldBinding(|acme: &mut Self| &mut acme.listen, ADDRESSES)),

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use stentor_net::TrustedProxy;
 
-use super::rule::{BoolRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule};
+use super::rule::{BoolRule, IntegerRule, ListSettingRule, ListenAddressRule, OptionalRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live, restart};
 use super::web::{PROXIES, PublicUrlRule};
 
@@ -50,7 +50,7 @@ impl ConfigSection for AdminConfig {
             "listen",
             &FieldBinding(
                 |config: &mut Self| &mut config.listen,
-                ListRule { item: ListenAddressRule, min: 0, max: 16 },
+                ListSettingRule { item: ListenAddressRule, min: 0, max: 16 },
             ),
         ),
         restart("api", &FieldBinding(|config: &mut Self| &mut config.api, BoolRule)),

@@ -1,6 +1,6 @@
 //! `[auth]`: how clients prove who they are (RFC 6120 6).
 
-use super::rule::{ChoiceRule, IntegerRule, ListRule};
+use super::rule::{ChoiceRule, IntegerRule, ListSettingRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 
 /// A SASL mechanism; SCRAM stands for its `-PLUS` variant too.
@@ -71,7 +71,7 @@ impl ConfigSection for AuthConfig {
             "mechanisms",
             &FieldBinding(
                 |config: &mut Self| &mut config.mechanisms,
-                ListRule { item: ChoiceRule(MECHANISMS), min: 1, max: MECHANISMS.len() },
+                ListSettingRule { item: ChoiceRule(MECHANISMS), min: 1, max: MECHANISMS.len() },
             ),
         ),
         // RFC 7677 4 requires at least 4096. With more than a million, a slow client needs seconds.

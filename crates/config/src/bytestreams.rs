@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 
-use super::rule::{HostPortRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, split_host_port};
+use super::rule::{
+    HostPortRule, IntegerRule, ListSettingRule, ListenAddressRule, OptionalRule, split_host_port,
+};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, restart};
 
 /// The proxy. It is off if there is no address.
@@ -29,7 +31,8 @@ impl Default for BytestreamsConfig {
     }
 }
 
-const LISTEN: ListRule<ListenAddressRule> = ListRule { item: ListenAddressRule, min: 0, max: 16 };
+const LISTEN: ListSettingRule<ListenAddressRule> =
+    ListSettingRule { item: ListenAddressRule, min: 0, max: 16 };
 const SPEED: IntegerRule = IntegerRule { min: 1 << 10, max: 1 << 34, unit: "bytes" };
 const TRANSFERS: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "transfers" };
 

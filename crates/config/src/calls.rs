@@ -4,7 +4,7 @@ use std::fmt;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use super::rule::{ListRule, OptionalRule, PathRule, split_host_port};
+use super::rule::{ListSettingRule, OptionalRule, PathRule, split_host_port};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
 use super::tree::ConfigNode;
 
@@ -38,7 +38,7 @@ impl fmt::Display for CallServerConfig {
     }
 }
 
-const SERVERS: ListRule<CallUriRule> = ListRule { item: CallUriRule, min: 0, max: 16 };
+const SERVERS: ListSettingRule<CallUriRule> = ListSettingRule { item: CallUriRule, min: 0, max: 16 };
 
 impl ConfigSection for CallsConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[

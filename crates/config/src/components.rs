@@ -10,7 +10,7 @@ use stentor_xmpp::IqType;
 use super::by_domain::DomainMapRule;
 use super::delegated::{self, DelegatedNamespaceRule};
 use super::listen::ADDRESSES;
-use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, PathRule};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListSettingRule, PathRule};
 use super::setting::{
     ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, restart,
 };
@@ -99,8 +99,8 @@ const SECRETS: DomainMapRule<PathRule> = DomainMapRule {
     item: PathRule,
     allowed: "a table of domains and files, such as \"irc.example.org\" = \"irc.secret\"",
 };
-const NAMES: DomainMapRule<ListRule<DomainRule>> = DomainMapRule {
-    item: ListRule { item: DomainRule, min: 1, max: NAMES_MAX },
+const NAMES: DomainMapRule<ListSettingRule<DomainRule>> = DomainMapRule {
+    item: ListSettingRule { item: DomainRule, min: 1, max: NAMES_MAX },
     allowed: "a table of components and lists of domains, such as \"irc.example.org\" = [\"people.example.org\"]",
 };
 const CONNECTIONS: DomainMapRule<IntegerRule> = DomainMapRule {
@@ -111,11 +111,11 @@ const RIGHTS: DomainMapRule<ComponentRightsRule> = DomainMapRule {
     item: ComponentRightsRule,
     allowed: "a table of components and their rights, such as \"search.example.org\" = { roster = \"get\" }",
 };
-const DELEGATED: DomainMapRule<ListRule<DelegatedNamespaceRule>> = DomainMapRule {
-    item: ListRule { item: DelegatedNamespaceRule, min: 1, max: delegated::NAMESPACES_MAX },
+const DELEGATED: DomainMapRule<ListSettingRule<DelegatedNamespaceRule>> = DomainMapRule {
+    item: ListSettingRule { item: DelegatedNamespaceRule, min: 1, max: delegated::NAMESPACES_MAX },
     allowed: "a table of components and lists of namespaces, such as \"archive.example.org\" = [\"urn:xmpp:mam:2\"]",
 };
-const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
+const DOMAINS: ListSettingRule<DomainRule> = ListSettingRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 
 impl ConfigSection for ComponentsConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[

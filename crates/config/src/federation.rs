@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::by_domain::DomainMapRule;
 use super::listen::{ADDRESSES, any_address};
-use super::rule::{BoolRule, ChoiceRule, DomainRule, HostPortRule, IntegerRule, ListRule, PathRule};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, HostPortRule, IntegerRule, ListSettingRule, PathRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live, restart};
 use crate::limits::DOMAIN_RULES_MAX;
 
@@ -74,7 +74,8 @@ impl Default for FederationConfig {
     }
 }
 
-const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: DOMAIN_RULES_MAX };
+const DOMAINS: ListSettingRule<DomainRule> =
+    ListSettingRule { item: DomainRule, min: 0, max: DOMAIN_RULES_MAX };
 
 const SERVERS: DomainMapRule<HostPortRule> = DomainMapRule {
     item: HostPortRule,
@@ -103,7 +104,7 @@ impl ConfigSection for FederationConfig {
             "authorities",
             &FieldBinding(
                 |config: &mut Self| &mut config.authorities,
-                ListRule { item: PathRule, min: 0, max: 16 },
+                ListSettingRule { item: PathRule, min: 0, max: 16 },
             ),
         ),
         live(

@@ -8,8 +8,8 @@ use stentor_logins::LoginSettings;
 use super::auth::{AuthConfig, MECHANISMS, MechanismSetting};
 use super::pubsub_domains::PubSubDomainsRule;
 use super::rule::{
-    BoolRule, ChoiceRule, ContactUriRule, DomainRule, HostPortRule, IntegerRule, ListRule, OptionalRule,
-    PathRule,
+    BoolRule, ChoiceRule, ContactUriRule, DomainRule, HostPortRule, IntegerRule, ListSettingRule,
+    OptionalRule, PathRule,
 };
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SectionRule, SettingChange,
@@ -157,7 +157,7 @@ impl ConfigSection for HostConfig {
             "client_crls",
             &FieldBinding(
                 |host: &mut Self| &mut host.client_crls,
-                ListRule { item: PathRule, min: 0, max: CRLS_MAX },
+                ListSettingRule { item: PathRule, min: 0, max: CRLS_MAX },
             ),
         ),
         live("client_common_names", &FieldBinding(|host: &mut Self| &mut host.client_common_names, BoolRule)),
@@ -243,7 +243,7 @@ impl ConfigSection for HostConfig {
             "mechanisms",
             &FieldBinding(
                 |host: &mut Self| &mut host.mechanisms,
-                ListRule { item: ChoiceRule(MECHANISMS), min: 0, max: MECHANISMS.len() },
+                ListSettingRule { item: ChoiceRule(MECHANISMS), min: 0, max: MECHANISMS.len() },
             ),
         ),
         live("login", &FieldBinding(|host: &mut Self| &mut host.login, SectionRule)),
@@ -338,7 +338,7 @@ pub struct ContactConfig {
     pub support: Vec<String>,
 }
 
-const URIS: ListRule<ContactUriRule> = ListRule { item: ContactUriRule, min: 0, max: 16 };
+const URIS: ListSettingRule<ContactUriRule> = ListSettingRule { item: ContactUriRule, min: 0, max: 16 };
 
 impl ConfigSection for ContactConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
-use super::rule::{ListRule, ListenAddressRule};
+use super::rule::{ListSettingRule, ListenAddressRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
 use super::tree::ConfigNode;
 
@@ -19,7 +19,7 @@ impl ConfigSection for HttpConfig {
         "listen",
         &FieldBinding(
             |config: &mut Self| &mut config.listen,
-            ListRule { item: OperatorAddressRule, min: 0, max: 16 },
+            ListSettingRule { item: OperatorAddressRule, min: 0, max: 16 },
         ),
     )];
 }

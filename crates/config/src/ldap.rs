@@ -3,7 +3,7 @@
 use stentor_logins::LdapSettings;
 use stentor_logins::ldap::{LdapPreset, LdapSchema, LdapUrl, StartTlsPolicy, is_attribute, is_dn, is_filter};
 
-use super::rule::{BoolRule, ChoiceRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::rule::{BoolRule, ChoiceRule, IntegerRule, ListSettingRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use crate::limits::{LDAP_SERVERS_MAX, LDAP_TEXT_BYTES_MAX};
@@ -50,7 +50,7 @@ impl ConfigSection for LdapSettings {
             "servers",
             &FieldBinding(
                 |settings: &mut Self| &mut settings.servers,
-                ListRule { item: LdapUrlRule, min: 0, max: LDAP_SERVERS_MAX },
+                ListSettingRule { item: LdapUrlRule, min: 0, max: LDAP_SERVERS_MAX },
             ),
         ),
         live("starttls", &FieldBinding(|settings: &mut Self| &mut settings.starttls, STARTTLS)),

@@ -5,7 +5,7 @@ use stentor_net::{AddressLimits, SessionLimits};
 use stentor_xmpp::BareJid;
 
 use super::limits::UNLIMITED_MAX;
-use super::rule::{AccountRule, IntegerRule, ListRule};
+use super::rule::{AccountRule, IntegerRule, ListSettingRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 
 /// Limits. Changed limits of a stream apply to streams that begin later.
@@ -149,7 +149,7 @@ impl ConfigSection for LimitsConfig {
             "unlimited",
             &FieldBinding(
                 |config: &mut Self| &mut config.unlimited,
-                ListRule { item: AccountRule, min: 0, max: UNLIMITED_MAX },
+                ListSettingRule { item: AccountRule, min: 0, max: UNLIMITED_MAX },
             ),
         ),
         live(

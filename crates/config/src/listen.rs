@@ -6,7 +6,7 @@ use stentor_net::TrustedProxy;
 
 use super::Config;
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
-use super::rule::{ChoiceRule, ListRule, ListenAddressRule};
+use super::rule::{ChoiceRule, ListSettingRule, ListenAddressRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, restart};
 use super::tree::ConfigTable;
 use super::web::PROXIES;
@@ -75,8 +75,8 @@ pub(super) fn any_address(port: u16) -> Vec<SocketAddr> {
     any.map(|ip| SocketAddr::new(ip, port)).to_vec()
 }
 
-pub(super) const ADDRESSES: ListRule<ListenAddressRule> =
-    ListRule { item: ListenAddressRule, min: 0, max: 16 };
+pub(super) const ADDRESSES: ListSettingRule<ListenAddressRule> =
+    ListSettingRule { item: ListenAddressRule, min: 0, max: 16 };
 
 impl ConfigSection for ListenConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
@@ -88,7 +88,7 @@ impl ConfigSection for ListenConfig {
             "load_balanced",
             &FieldBinding(
                 |config: &mut Self| &mut config.load_balanced,
-                ListRule { item: ChoiceRule(PUBLIC_PORTS), min: 1, max: PUBLIC_PORTS.len() },
+                ListSettingRule { item: ChoiceRule(PUBLIC_PORTS), min: 1, max: PUBLIC_PORTS.len() },
             ),
         ),
     ];

@@ -8,7 +8,7 @@ use stentor_logins::{
 
 use super::certificate::{FileChecker, FileSensitivity};
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
-use super::rule::{ChoiceRule, IntegerRule, ListRule, OptionalRule, PathRule, TextRule};
+use super::rule::{ChoiceRule, IntegerRule, ListSettingRule, OptionalRule, PathRule, TextRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use super::webhook::VERSIONS;
@@ -79,7 +79,7 @@ impl ConfigSection for JwtSettings {
             "required_claims",
             &FieldBinding(
                 |settings: &mut Self| &mut settings.required_claims,
-                ListRule { item: RequiredClaimRule, min: 0, max: 16 },
+                ListSettingRule { item: RequiredClaimRule, min: 0, max: 16 },
             ),
         ),
         live("id_claim", &FieldBinding(|settings: &mut Self| &mut settings.id_claim, OptionalRule(TextRule))),

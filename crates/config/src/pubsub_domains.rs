@@ -3,13 +3,13 @@
 use stentor_entity_core::HostProfile;
 
 use super::cluster::is_label;
-use super::rule::{DomainRule, ListRule};
+use super::rule::{DomainRule, ListSettingRule};
 use super::setting::{ConfigReader, ValueRule};
 use super::tree::{ConfigNode, ConfigValue};
 use crate::limits::PUBSUB_DOMAINS_MAX;
 
-const LIST: ListRule<ServiceDomainRule> =
-    ListRule { item: ServiceDomainRule, min: 1, max: PUBSUB_DOMAINS_MAX };
+const LIST: ListSettingRule<ServiceDomainRule> =
+    ListSettingRule { item: ServiceDomainRule, min: 1, max: PUBSUB_DOMAINS_MAX };
 
 /// The first label of a name that has the form `LABEL.{domain}`.
 fn subdomain_label(name: &str) -> Option<&str> {

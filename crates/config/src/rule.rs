@@ -91,13 +91,13 @@ impl<T: Copy + PartialEq + Sync> ValueRule<T> for ChoiceRule<T> {
 }
 
 /// A list of values that `item` allows, without repetitions. It has at least `min` and at most `max` entries.
-pub(super) struct ListRule<R> {
+pub(super) struct ListSettingRule<R> {
     pub(super) item: R,
     pub(super) min: usize,
     pub(super) max: usize,
 }
 
-impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListRule<R> {
+impl<T: Clone + PartialEq, R: ValueRule<T>> ValueRule<Vec<T>> for ListSettingRule<R> {
     fn allowed(&self) -> String {
         format!("a list of {} to {} of: {}", self.min, self.max, self.item.allowed())
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::host::HostConfig;
-use super::rule::{ChoiceRule, ListRule, OptionalRule, PathRule};
+use super::rule::{ChoiceRule, ListSettingRule, OptionalRule, PathRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live};
 use super::tree::ConfigNode;
 
@@ -55,7 +55,7 @@ impl ConfigSection for TlsConfig {
             "lost_secrets",
             &FieldBinding(
                 |config: &mut Self| &mut config.lost_secrets,
-                ListRule { item: SecretIdRule, min: 0, max: 16 },
+                ListSettingRule { item: SecretIdRule, min: 0, max: 16 },
             ),
         ),
     ];

@@ -12,7 +12,7 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::limits::LOGO_BYTES_MAX;
 use super::listen::any_address;
 use super::rule::{
-    BoolRule, DomainRule, IntegerRule, ListRule, ListenAddressRule, OptionalRule, PathRule, TextRule,
+    BoolRule, DomainRule, IntegerRule, ListSettingRule, ListenAddressRule, OptionalRule, PathRule, TextRule,
 };
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live, restart};
 use super::tree::ConfigNode;
@@ -79,7 +79,8 @@ impl Default for WebConfig {
     }
 }
 
-pub(super) const PROXIES: ListRule<ProxyAddressRule> = ListRule { item: ProxyAddressRule, min: 0, max: 64 };
+pub(super) const PROXIES: ListSettingRule<ProxyAddressRule> =
+    ListSettingRule { item: ProxyAddressRule, min: 0, max: 64 };
 const BYTES: IntegerRule = IntegerRule { min: 0, max: 1 << 60, unit: "bytes" };
 
 const fn number_of(unit: &'static str) -> IntegerRule {
@@ -92,7 +93,7 @@ impl ConfigSection for WebConfig {
             "listen",
             &FieldBinding(
                 |config: &mut Self| &mut config.listen,
-                ListRule { item: ListenAddressRule, min: 0, max: 16 },
+                ListSettingRule { item: ListenAddressRule, min: 0, max: 16 },
             ),
         ),
         restart("proxies", &FieldBinding(|config: &mut Self| &mut config.proxies, PROXIES)),
@@ -104,7 +105,7 @@ impl ConfigSection for WebConfig {
             "other_names",
             &FieldBinding(
                 |config: &mut Self| &mut config.other_names,
-                ListRule { item: DomainRule, min: 0, max: 16 },
+                ListSettingRule { item: DomainRule, min: 0, max: 16 },
             ),
         ),
         restart("account", &FieldBinding(|config: &mut Self| &mut config.account, BoolRule)),

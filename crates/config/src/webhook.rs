@@ -14,7 +14,7 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
 use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::named_sections::{NamedSection, SectionNameRule};
-use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListRule, OptionalRule, PathRule};
+use super::rule::{BoolRule, ChoiceRule, DomainRule, IntegerRule, ListSettingRule, OptionalRule, PathRule};
 use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SettingSpec, ValuePart, ValueRule,
     live,
@@ -73,9 +73,10 @@ impl Default for WebhookConfig {
     }
 }
 
-const EVENTS: ListRule<ChoiceRule<WebhookEventKind>> =
-    ListRule { item: ChoiceRule(WebhookEventKind::NAMED), min: 1, max: WebhookEventKind::NAMED.len() };
-pub(super) const DOMAINS: ListRule<DomainRule> = ListRule { item: DomainRule, min: 0, max: HOSTS_MAX };
+const EVENTS: ListSettingRule<ChoiceRule<WebhookEventKind>> =
+    ListSettingRule { item: ChoiceRule(WebhookEventKind::NAMED), min: 1, max: WebhookEventKind::NAMED.len() };
+pub(super) const DOMAINS: ListSettingRule<DomainRule> =
+    ListSettingRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 120, unit: "seconds" };
 const COMMENT_OF_0_4: &str = "# Later releases keep sending the events that this release sends.";
 pub(super) const VERSIONS: ChoiceRule<InterfaceVersion> = ChoiceRule(InterfaceVersion::NAMED);

@@ -85,9 +85,10 @@ pub(crate) async fn cell(request: &ConsoleRequest, cell: TableCell) -> Operation
 
 /// Serves an account's picture. Users choose its bytes, so only image formats without scripts are served.
 pub(crate) async fn picture(request: &ConsoleRequest) -> OperationResult<HttpResponse> {
-    request.caller.require_role(&profiles::Show::METADATA)?;
-    let profile =
-        request.call(&profiles::Show { jid: parse_required("jid", request.parameter("jid"))? }).await?;
+    request.caller.require_role(&profiles::ShowProfile::METADATA)?;
+    let profile = request
+        .call(&profiles::ShowProfile { jid: parse_required("jid", request.parameter("jid"))? })
+        .await?;
     let bytes =
         profile.picture.and_then(|picture| BASE64.decode(picture.as_bytes()).ok()).unwrap_or_default();
     let media_type =

@@ -54,8 +54,9 @@ pub(crate) async fn add(
             Ok(FormSubject::fixing(&["room", "id"]))
         }
         "report.dismiss" => {
-            let details =
-                request.call(&report_details::Show { id: parse_required("id", values.get("id"))? }).await?;
+            let details = request
+                .call(&report_details::ShowReport { id: parse_required("id", values.get("id"))? })
+                .await?;
             page.title = "Dismiss the report".to_owned();
             page.add(reports::summary(request, &details.report).await?);
             Ok(FormSubject { button: Some("Dismiss"), ..FormSubject::fixing(&["id"]) })

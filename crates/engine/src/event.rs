@@ -75,7 +75,7 @@ impl EntityEvent {
 
 /// The id of a forward: its sender, and its position in the sender's log, which is also the outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ForwardId {
+pub struct OutboxEntryId {
     /// The sender.
     pub sender: EntityKey,
     /// Its position in the sender's log. One sender's forwards to one recipient have increasing ids.
@@ -86,7 +86,7 @@ pub struct ForwardId {
 #[derive(Clone, Debug)]
 pub struct ForwardedStanza {
     /// The id of the forward.
-    pub name: ForwardId,
+    pub name: OutboxEntryId,
     /// The unconfirmed forward before it, to the same recipient. The recipient accepts this one only after that one.
     /// So the order stays the same after losses and take-overs.
     pub previous: Option<LogId>,

@@ -44,9 +44,9 @@ pub use effects::{
 };
 pub use entity::{Entity, Now, RetireReason};
 pub use event::{
-    CommandReply, EntityCommand, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome,
-    ForwardedStanza, FromSession, InboundDelivery, RequestId, ResumedStream, SessionInfo, StreamEnd,
-    StreamId, ToSession,
+    CommandReply, EntityCommand, EntityEvent, ForwardConfirmation, ForwardOutcome, ForwardedStanza,
+    FromSession, InboundDelivery, OutboxEntryId, RequestId, ResumedStream, SessionInfo, StreamEnd, StreamId,
+    ToSession,
 };
 pub use gate::{GateError, MailboxGate};
 pub use handover::{

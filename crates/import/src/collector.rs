@@ -3,7 +3,7 @@
 
 use crate::error::Result;
 use crate::file_links;
-use crate::history::{ImportHistory, ImportHistoryCache, SourceOrigin};
+use crate::history::{ImportHistory, ImportHistoryCache, ImportSourceIdentity};
 use crate::limits::PIECE_BYTES_MAX;
 use crate::report::MigrationReport;
 use crate::spool::{ImportSpool, PiecePlacement, owner_key, rank, to_json};
@@ -357,7 +357,7 @@ impl<'a> ImportCollector<'a> {
     pub(crate) fn finish(mut self, sources: &BTreeSet<String>) -> Result<(ImportSpool, MigrationReport)> {
         // The rooms of a host may come from a server of their own, whose run must not remove the accounts.
         let has_accounts = matches!(self.spool.owner_after(None)?, Some(TransferOwner::Account(_)));
-        self.spool.origin = SourceOrigin::new(sources, has_accounts);
+        self.spool.origin = ImportSourceIdentity::new(sources, has_accounts);
         let database = &self.spool.database;
         let [data, files, own_avatar, settings] = [
             format!("rank NOT IN ({}, {})", rank::LAST_LOGOUT, rank::FILES),

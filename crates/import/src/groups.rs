@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::limits::{GROUP_CONTACTS_MAX, GROUP_MEMBERS_MAX, GROUP_NAME_BYTES_MAX};
 use crate::wording::BECOME_CONTACTS;
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_transfer::{TransferContact, TransferGroup, TransferOwner, TransferRecord};
+use stentor_transfer::{TransferGroup, TransferOwner, TransferRecord, TransferRosterItem};
 
 /// The shared groups of a source, by a key of its choice.
 #[derive(Default)]
@@ -203,7 +203,7 @@ impl GroupImporter<'_> {
             for member in members.filter(|member| *member != other && is_selected(member, other)) {
                 let name = name.clone();
                 let groups = vec![displayed.label.clone()];
-                let contact = TransferContact { name, groups, ..TransferContact::new(other, "both") };
+                let contact = TransferRosterItem { name, groups, ..TransferRosterItem::new(other, "both") };
                 self.collector
                     .add(&TransferOwner::Account(member.clone()), TransferRecord::Contact(contact))?;
             }

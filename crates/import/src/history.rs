@@ -13,7 +13,7 @@ pub(crate) const GROUPS_FILE: &str = "prosody-groups";
 
 /// Identifies the sources of a run. See [`stentor_transfer::ImportManifest::origin`].
 #[derive(Debug, Default)]
-pub(crate) struct SourceOrigin {
+pub(crate) struct ImportSourceIdentity {
     /// The hash of the sources.
     pub hash: u64,
     /// The hash with the groups file added or removed. That file has no accounts, so the old server is the same.
@@ -23,7 +23,7 @@ pub(crate) struct SourceOrigin {
     included: Vec<u64>,
 }
 
-impl SourceOrigin {
+impl ImportSourceIdentity {
     pub(crate) fn new(sources: &BTreeSet<String>, has_accounts: bool) -> Self {
         let hash_of = |names: &BTreeSet<String>| {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();

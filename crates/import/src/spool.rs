@@ -3,7 +3,7 @@
 
 use crate::archives::{MessageBatch, RowCache, SpoolLocation};
 use crate::error::{MigrationError, Result};
-use crate::history::SourceOrigin;
+use crate::history::ImportSourceIdentity;
 use rusqlite::{Connection, OptionalExtension, params};
 use siphasher::sip::SipHasher13;
 use std::cell::{Cell, RefCell};
@@ -43,7 +43,7 @@ pub struct ImportSpool {
     pub(crate) database: Connection,
     pub(crate) added: Cell<i64>,
     pub(crate) message_batch: RefCell<MessageBatch>,
-    pub(crate) origin: SourceOrigin,
+    pub(crate) origin: ImportSourceIdentity,
 }
 
 /// How a record is put into the spool.
@@ -212,7 +212,7 @@ impl ImportSpool {
             database,
             added: Cell::new(0),
             message_batch: RefCell::default(),
-            origin: SourceOrigin::default(),
+            origin: ImportSourceIdentity::default(),
         })
     }
 

@@ -17,8 +17,8 @@ pub struct MongoConfig {
     pub ca_file: Option<PathBuf>,
     /// The number of lanes, up to [`LANES_MAX`](stentor_store::limits::LANES_MAX).
     pub lanes: u16,
-    /// The value for [`StoreBackend::gather_time`](stentor_store::StoreBackend::gather_time).
-    pub gather_time: Option<Duration>,
+    /// The value for [`StoreBackend::batch_delay`](stentor_store::StoreBackend::batch_delay).
+    pub batch_delay: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails.
     pub retry_timeout: Duration,
     /// The number of [readers](stentor_store::ReadStrategy::readers). `None`: it follows from the number of cores.
@@ -34,7 +34,7 @@ impl MongoConfig {
             is_tls: true,
             ca_file: None,
             lanes: 4,
-            gather_time: None,
+            batch_delay: None,
             retry_timeout: Duration::from_secs(120),
             readers: None,
         }

@@ -333,8 +333,8 @@ impl StoreBackend for MongoLane {
         (self.number + 1..self.target.config.lanes.min(LANES_MAX)).map(further).collect()
     }
 
-    fn gather_time(&self) -> Option<Duration> {
-        self.target.config.gather_time
+    fn batch_delay(&self) -> Option<Duration> {
+        self.target.config.batch_delay
     }
 
     /// Each shard gets a transaction, and that costs as much as fifty rows.

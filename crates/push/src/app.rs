@@ -11,7 +11,7 @@ use crate::PushCallResult;
 use crate::apns::{self, ApnsClient};
 use crate::fcm::{self, FcmClient};
 use crate::limits::{CALL_TIMEOUT, KEY_BYTES_MAX, RESPONSE_BYTES_MAX};
-use crate::origins::{OriginTable, PushOrigin};
+use crate::origins::{OriginTable, PushServerLimiter};
 use crate::web_push::{self, WebPushClient};
 
 /// A kind of push service.
@@ -159,7 +159,7 @@ impl PushApp {
 
     async fn call(
         &self,
-        origin: &PushOrigin,
+        origin: &PushServerLimiter,
         to: &AppRegistration,
         notification: &PushNotification,
     ) -> PushCallResult {

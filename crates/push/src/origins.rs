@@ -16,12 +16,12 @@ use crate::limits::{
 
 /// The servers of one app, by their origins.
 pub(crate) struct OriginTable {
-    origins: Mutex<BTreeMap<String, Arc<PushOrigin>>>,
+    origins: Mutex<BTreeMap<String, Arc<PushServerLimiter>>>,
     shared_permits: Semaphore,
 }
 
 /// One server of a push service.
-pub(crate) struct PushOrigin {
+pub(crate) struct PushServerLimiter {
     permits: Semaphore,
     /// Permits that take the place of shared ones.
     reserved_permits: Semaphore,
@@ -44,7 +44,7 @@ impl OriginTable {
     }
 
     /// The server with this origin. If there are too many, those without a call are forgotten.
-    pub(crate) fn get(&self, origin: &str) -> Arc<PushOrigin> {
+    pub(crate) fn get(&self, origin: &str) -> Arc<PushServerLimiter> {
         let mut origins = self.origins.lock();
         if origins.len() >= ORIGINS_MAX && !origins.contains_key(origin) {
             origins.retain(|_, origin| Arc::strong_count(origin) > 1);
@@ -52,13 +52,16 @@ impl OriginTable {
         let new = || {
             let permits = Semaphore::new(ORIGIN_CALLS_MAX);
             let reserved_permits = Semaphore::new(ORIGIN_CALLS_RESERVED);
-            Arc::new(PushOrigin { permits, reserved_permits, failures: Mutex::default() })
+            Arc::new(PushServerLimiter { permits, reserved_permits, failures: Mutex::default() })
         };
         Arc::clone(origins.entry(origin.to_owned()).or_insert_with(new))
     }
 
     /// Waits until this server may get another call.
-    pub(crate) async fn acquire<'a>(&'a self, origin: &'a PushOrigin) -> Option<[SemaphorePermit<'a>; 2]> {
+    pub(crate) async fn acquire<'a>(
+        &'a self,
+        origin: &'a PushServerLimiter,
+    ) -> Option<[SemaphorePermit<'a>; 2]> {
         let own = origin.permits.acquire().await.ok()?;
         let shared = tokio::select! {
             permit = origin.reserved_permits.acquire() => permit,
@@ -87,7 +90,7 @@ impl OriginTable {
     }
 }
 
-impl PushOrigin {
+impl PushServerLimiter {
     /// Records the result of a call for this account.
     pub(crate) fn record(&self, account: &str, result: &PushCallResult) {
         let mut failures = self.failures.lock();

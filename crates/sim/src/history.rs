@@ -8,7 +8,7 @@ use crate::remote_cluster::is_remote;
 use crate::scripts::host_key;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
-    ClusterMemberId, CommitError, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, LogId, Slot,
+    ClusterMemberId, CommitError, EntityEvent, EntityKey, Epoch, ForwardOutcome, LogId, OutboxEntryId, Slot,
     StoreWrite, UnsettledRanges, WriteBatch,
 };
 use stentor_store::LaneId;
@@ -70,8 +70,8 @@ pub(crate) struct MessageHistory {
     /// The latest message that was delivered in any way, by sending client and its stream, and receiving client and its
     /// stream.
     latest: BTreeMap<[(usize, u64); 2], u64>,
-    forwarded: BTreeSet<ForwardId>,
-    confirmed: BTreeSet<ForwardId>,
+    forwarded: BTreeSet<OutboxEntryId>,
+    confirmed: BTreeSet<OutboxEntryId>,
     /// The last committed batch of each lane.
     lanes: BTreeMap<LaneId, u64>,
     /// The last writer in each slot.
@@ -281,7 +281,7 @@ impl MessageHistory {
             coverage.gaps += 1;
             return;
         }
-        let name = ForwardId { sender: to.clone(), id: confirm.id };
+        let name = OutboxEntryId { sender: to.clone(), id: confirm.id };
         coverage.dedupe_hits += u64::from(!self.confirmed.insert(name));
     }
 

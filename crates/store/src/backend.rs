@@ -102,7 +102,7 @@ pub trait StoreBackend: Send {
 
     /// The time from one small batch to the next, while traffic is steady. It is for engines whose commit costs much
     /// more than a row. With `None`, batches wait only while commits queue up.
-    fn gather_time(&self) -> Option<Duration> {
+    fn batch_delay(&self) -> Option<Duration> {
         Some(Duration::ZERO)
     }
 

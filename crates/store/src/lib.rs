@@ -25,7 +25,7 @@
 //! ```
 //!
 //! - The writer forms the batches. A batch has all sets that arrived during the last commit, or during
-//!   [`StoreBackend::gather_time`]. [Extra lanes](StoreBackend::extra_lanes) are used when the first one is not enough.
+//!   [`StoreBackend::batch_delay`]. [Extra lanes](StoreBackend::extra_lanes) are used when the first one is not enough.
 //!   [`CommitListener::on_committed`] is called once for each batch and arbiter. Every set that [`Store::write`] has
 //!   accepted gets exactly one [`CommitResult`], in the order of its owner's tickets.
 //! - A refused owner stays refused until it writes its ticket 1 again. Its entity may have sent further sets before

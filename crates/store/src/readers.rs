@@ -55,13 +55,13 @@ impl ReaderPools {
     /// Creates the readers, but no threads.
     pub(crate) fn new(reader: impl Fn() -> Box<dyn StoreReader>) -> Self {
         let reading = reader().read_strategy();
-        let pool = |count: usize, batch_max, gather_time| {
+        let pool = |count: usize, batch_max, batch_delay| {
             Arc::new(ReaderPool {
                 requests: BoundedQueue::new(QUERIES_WAITING_MAX, usize::MAX),
                 idle: Mutex::new((0..count.max(1)).map(|_| (reader(), None)).collect()),
                 count: count.max(1),
                 batch_max: if reading.is_batched { batch_max } else { 1 },
-                gather_time,
+                batch_delay,
                 last: Mutex::new((Instant::now(), 0)),
             })
         };
@@ -149,7 +149,7 @@ pub(crate) struct ReaderPool {
     idle: Mutex<Vec<IdleReader>>,
     count: usize,
     batch_max: usize,
-    gather_time: Duration,
+    batch_delay: Duration,
     /// When the last batch was taken, and its number of requests. Locked by the thread that takes the next.
     last: Mutex<(Instant, usize)>,
 }
@@ -167,7 +167,7 @@ impl ReaderPool {
         drop(self.idle.lock().pop());
     }
 
-    /// Waits for requests. A single request is run at once. When many arrive, they are briefly gathered into a batch.
+    /// Waits for requests. A single request is run at once. When many arrive, they wait briefly to form a batch.
     #[expect(
         clippy::disallowed_methods,
         reason = "the thread is there to wait for questions; no arbiter's is"
@@ -184,7 +184,7 @@ impl ReaderPool {
         notifier.notify_capacity(self.requests.take(self.batch_max, true, &mut taken)?);
         let Some(mut last) = last else { return Some(taken) };
         let is_busy = last.1 >= LOOKUP_BATCH_THRESHOLD || self.idle.lock().len() < self.count;
-        let rest = self.gather_time.saturating_sub(last.0.elapsed());
+        let rest = self.batch_delay.saturating_sub(last.0.elapsed());
         let room = self.batch_max - taken.len();
         if is_busy && room > 0 && !rest.is_zero() {
             std::thread::sleep(rest);

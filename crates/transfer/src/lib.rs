@@ -12,8 +12,8 @@ mod reimport;
 pub use batch::{ExportCursor, ExportPage, ImportBatch, ImportProgress, NOT_EXPORTED, TransferOwner};
 pub use files::{CHUNK_BYTES, FileRequest, FileResponse};
 pub use record::{
-    TransferContact, TransferCredentials, TransferFormFields, TransferGroup, TransferKeyPair,
-    TransferMessage, TransferNodeItem, TransferRecord, TransferScramKeys,
+    TransferCredentials, TransferFormFields, TransferGroup, TransferKeyPair, TransferMessage,
+    TransferNodeItem, TransferRecord, TransferRosterItem, TransferScramKeys,
 };
 pub use reimport::{
     ImportManifest, ImportQuery, ImportedOwner, OfflineDigest, ReimportDelta, TransferRecordKind,

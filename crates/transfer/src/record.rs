@@ -34,7 +34,7 @@ pub enum TransferRecord {
         status: String,
     },
     /// An item of the roster.
-    Contact(TransferContact),
+    Contact(TransferRosterItem),
     /// A subscription request that waits for the user's answer.
     Request {
         /// Its sender.
@@ -198,7 +198,7 @@ pub struct TransferKeyPair {
 
 /// An item of the roster (RFC 6121 2.1.2).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct TransferContact {
+pub struct TransferRosterItem {
     /// Its address.
     pub jid: String,
     /// The name that the user sees.
@@ -215,7 +215,7 @@ pub struct TransferContact {
     pub is_approved: bool,
 }
 
-impl TransferContact {
+impl TransferRosterItem {
     /// A contact with the subscription `none`, `to`, `from` or `both`.
     pub fn new(jid: &str, subscription: &str) -> Self {
         let is_to = matches!(subscription, "to" | "both");

@@ -51,9 +51,9 @@ pub fn client_address(request: &HttpRequest, context: &AdminContext) -> IpAddr {
     )
 }
 
-trait AdminStream: AsyncRead + AsyncWrite + Unpin {}
+trait AdminConnectionIo: AsyncRead + AsyncWrite + Unpin {}
 
-impl<C: AsyncRead + AsyncWrite + Unpin> AdminStream for C {}
+impl<C: AsyncRead + AsyncWrite + Unpin> AdminConnectionIo for C {}
 
 /// Serves the API, if the settings have it, and these routes, until the process ends.
 ///
@@ -120,7 +120,7 @@ async fn accept(
         }
     });
     let app = app.into_factory().map_err(|error: actix_web::Error| error.error_response());
-    let service = HttpService::<Box<dyn AdminStream>, _, _>::build()
+    let service = HttpService::<Box<dyn AdminConnectionIo>, _, _>::build()
         .keep_alive(KeepAlive::Timeout(HTTP_IDLE_TIMEOUT))
         .client_request_timeout(HTTP_HEAD_TIMEOUT)
         .client_disconnect_timeout(HTTP_LINGER_TIMEOUT)
@@ -157,7 +157,7 @@ async fn secure(
     stream: TcpStream,
     security: TransportSecurity,
     context: &AdminContext,
-) -> Option<Box<dyn AdminStream>> {
+) -> Option<Box<dyn AdminConnectionIo>> {
     stream.set_nodelay(true).ok()?;
     if security == TransportSecurity::Loopback {
         return Some(Box::new(stream));

@@ -132,12 +132,13 @@ fn problems(entry: &CertificateEntry) -> impl Iterator<Item = String> {
 /// Show the certificate of one domain, and the state of its orders
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowCertificate {
     /// The domain, or a wildcard
     pub domain: String,
 }
 
-impl Operation for Show {
+impl Operation for ShowCertificate {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.show", AdminRole::Read, OperationEffect::Reads);
     type Output = CertificateEntry;

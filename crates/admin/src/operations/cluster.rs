@@ -156,9 +156,10 @@ impl Operation for Status {
 /// List the cluster members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Members {}
+#[schemars(rename = "Members")]
+pub struct ListClusterMembers {}
 
-impl Operation for Members {
+impl Operation for ListClusterMembers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.members", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<ClusterMemberEntry>;
@@ -349,12 +350,13 @@ impl Operation for Drain {
 /// The warning about it ends. Do this if the member will not return. It can still join again at any time.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Dismiss {
+#[schemars(rename = "Dismiss")]
+pub struct DismissClusterMember {
     /// The cluster member's name
     pub name: String,
 }
 
-impl Operation for Dismiss {
+impl Operation for DismissClusterMember {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.dismiss", AdminRole::Administer, OperationEffect::Changes).global();
     type Output = Done;

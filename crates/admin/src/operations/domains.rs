@@ -265,12 +265,13 @@ impl Operation for Close {
 /// Open a closed domain again
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Open {
+#[schemars(rename = "Open")]
+pub struct ReopenDomain {
     /// The domain
     pub domain: DomainInput,
 }
 
-impl Operation for Open {
+impl Operation for ReopenDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.open", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

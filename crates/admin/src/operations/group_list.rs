@@ -212,7 +212,8 @@ impl Operation for Search {
 /// Show one group, with its members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowGroup {
     /// The group's id and domain, such as sales@example.org
     pub group: GroupJid,
     /// Also list the people who are only invited to it. That reads all invitations. The text output always has them
@@ -277,7 +278,7 @@ impl GroupMember {
     }
 }
 
-impl Operation for Show {
+impl Operation for ShowGroup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.show", AdminRole::Read, OperationEffect::Reads);
     type Output = GroupDetails;

@@ -24,7 +24,8 @@ use crate::{
 /// Show a node's owners, options and people
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowNode {
     /// The node's name
     pub node: String,
     /// The domain, or one of its PubSub services [default: the first domain]
@@ -89,7 +90,7 @@ pub(super) fn member_table(members: &[NodeMemberState]) -> Vec<String> {
     table(&["PERSON", "AFFILIATION", "SUBSCRIBED"], &members.iter().map(row).collect::<Vec<_>>())
 }
 
-impl Operation for Show {
+impl Operation for ShowNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.show", AdminRole::Administer, OperationEffect::Reads)
             .level(FormatLevel::NEWEST);

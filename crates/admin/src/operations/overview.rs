@@ -27,7 +27,8 @@ use crate::{
 /// Show all cluster members with their sessions and slots, and what needs attention
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {}
+#[schemars(rename = "Show")]
+pub struct ShowOverview {}
 
 /// The whole server at a glance.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -141,7 +142,7 @@ pub struct HistoryPoint {
     pub slots: BTreeMap<String, u64>,
 }
 
-impl Operation for Show {
+impl Operation for ShowOverview {
     const METADATA: OperationMetadata =
         OperationMetadata::new("overview", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ServerOverview;

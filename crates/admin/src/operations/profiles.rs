@@ -92,7 +92,8 @@ impl Operation for List {
 /// Show an account's name and picture
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowProfile {
     /// The account's address
     pub jid: AccountJid,
 }
@@ -109,7 +110,7 @@ pub struct AccountProfile {
     pub picture_type: Option<String>,
 }
 
-impl Operation for Show {
+impl Operation for ShowProfile {
     const METADATA: OperationMetadata =
         OperationMetadata::new("profile.show", AdminRole::Moderate, OperationEffect::Reads);
     type Output = AccountProfile;

@@ -26,7 +26,8 @@ const SEARCHED_ENTRIES_MAX: u32 = 50;
 /// Show one report, with its messages
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowReport {
     /// The report's id
     pub id: ReportId,
 }
@@ -44,7 +45,7 @@ pub struct ReportDetails {
     pub removed: Vec<String>,
 }
 
-impl Operation for Show {
+impl Operation for ShowReport {
     const METADATA: OperationMetadata =
         OperationMetadata::new("report.show", AdminRole::Moderate, OperationEffect::Discloses);
     type Output = ReportDetails;

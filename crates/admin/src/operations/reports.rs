@@ -226,7 +226,8 @@ async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
 /// Dismiss a report, or all reports about one address
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Dismiss {
+#[schemars(rename = "Dismiss")]
+pub struct DismissReport {
     /// The report's id
     #[arg(required_unless_present = "about", conflicts_with_all = ["about", "host"])]
     pub id: Option<ReportId>,
@@ -318,7 +319,7 @@ async fn dismiss_matching(
     Ok(())
 }
 
-impl Operation for Dismiss {
+impl Operation for DismissReport {
     const METADATA: OperationMetadata =
         OperationMetadata::new("report.dismiss", AdminRole::Moderate, OperationEffect::Destroys)
             .long_running();

@@ -19,7 +19,8 @@ use crate::{
 /// Show the default settings of new rooms
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowRoomDefaults {
     /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -66,7 +67,7 @@ impl RoomDefaults {
     }
 }
 
-impl Operation for Show {
+impl Operation for ShowRoomDefaults {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.defaults", AdminRole::Read, OperationEffect::Reads);
     type Output = RoomDefaults;

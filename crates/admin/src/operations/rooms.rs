@@ -26,7 +26,8 @@ const AFFILIATIONS: [&str; 5] = ["owner", "admin", "member", "outcast", "none"];
 /// Show one room: its settings, members and occupants
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowRoom {
     /// The room's address, such as lounge@rooms.example.org
     pub room: RoomJid,
 }
@@ -59,7 +60,7 @@ pub struct RoomMember {
     pub affiliation: String,
 }
 
-impl Operation for Show {
+impl Operation for ShowRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.show", AdminRole::Read, OperationEffect::Reads);
     type Output = RoomDetails;

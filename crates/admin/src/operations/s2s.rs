@@ -203,12 +203,13 @@ fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliErr
 /// Show what is queued for another domain, and why
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowRemoteDomain {
     /// The domain
     pub domain: DomainInput,
 }
 
-impl Operation for Show {
+impl Operation for ShowRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.show", AdminRole::Read, OperationEffect::Reads).long_running().global();
     type Output = PeerDetails;

@@ -94,7 +94,7 @@ impl Operation for List {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<ScriptList> {
         let mut scripts: Vec<ScriptEntry> = Vec::new();
-        for entry in (overview::Show {})
+        for entry in (overview::ShowOverview {})
             .run(context, caller)
             .await?
             .members

@@ -342,7 +342,8 @@ impl Operation for Search {
 /// Show one account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowAccount {
     /// The account's address
     pub jid: AccountJid,
 }
@@ -390,7 +391,7 @@ impl From<DisabledRecord> for DisabledEntry {
     }
 }
 
-impl Operation for Show {
+impl Operation for ShowAccount {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.show", AdminRole::Read, OperationEffect::Reads);
     type Output = UserDetails;

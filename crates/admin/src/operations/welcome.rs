@@ -15,7 +15,8 @@ use crate::{
 /// Show the message that new accounts get
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Show {
+#[schemars(rename = "Show")]
+pub struct ShowWelcomeMessage {
     /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -29,7 +30,7 @@ pub struct WelcomeMessage {
     pub text: String,
 }
 
-impl Operation for Show {
+impl Operation for ShowWelcomeMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("welcome.show", AdminRole::Read, OperationEffect::Reads);
     type Output = WelcomeMessage;

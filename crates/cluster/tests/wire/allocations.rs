@@ -3,7 +3,7 @@
 use crate::counting::counted;
 use bytes::BytesMut;
 use stentor_cluster::wire::{EventSource, Frame, FramePayload, WireVersion, encode};
-use stentor_engine::{EntityEvent, EntityKey, Epoch, ForwardId, ForwardedStanza, LogId, Slot};
+use stentor_engine::{EntityEvent, EntityKey, Epoch, ForwardedStanza, LogId, OutboxEntryId, Slot};
 use stentor_xmpp::{BareJid, Stanza};
 
 const STANZA: &str = "<message to='juliet@capulet.example' from='romeo@montague.example/orchard' type='chat' \
@@ -17,7 +17,7 @@ fn forward(stanza: Stanza) -> FramePayload {
         target: user("juliet@capulet.example"),
         epoch: Epoch(5),
         event: EntityEvent::Forward(ForwardedStanza {
-            name: ForwardId { sender: user("romeo@montague.example"), id: LogId(70_000) },
+            name: OutboxEntryId { sender: user("romeo@montague.example"), id: LogId(70_000) },
             previous: Some(LogId(69_999)),
             stanza,
         }),

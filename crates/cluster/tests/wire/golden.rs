@@ -11,7 +11,7 @@ use stentor_cluster::wire::{
 };
 use stentor_engine::{
     ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
-    ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, RequestId,
+    ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, OutboxEntryId, RequestId,
     ResourceSnapshot, ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
     StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
@@ -95,7 +95,7 @@ fn attach() -> SessionHandover {
 
 fn events() -> Vec<(&'static str, FramePayload)> {
     let source = EventSource::Entity(entity().0, entity().1);
-    let name = ForwardId { sender: EntityKey::User(romeo().to_bare()), id: LogId(65_536) };
+    let name = OutboxEntryId { sender: EntityKey::User(romeo().to_bare()), id: LogId(65_536) };
     let forward =
         |previous| EntityEvent::Forward(ForwardedStanza { name: name.clone(), previous, stanza: message() });
     let confirmation =

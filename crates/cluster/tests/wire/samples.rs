@@ -11,7 +11,7 @@ use stentor_cluster::PeerMessage;
 use stentor_cluster::wire::{EventSource, FramePayload, OutboundFanout, RelayFanout};
 use stentor_engine::{
     ClusterMemberId, CommandReply, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
-    ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, RequestId,
+    ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboundCopy, OutboxEntryId, RequestId,
     ResourceSnapshot, ResumedStream, SessionHandover, SessionInfo, SessionKey, Slot, StreamEnd, StreamId,
     StreamManagementSnapshot, ToSession, UnconfirmedStanza,
 };
@@ -290,7 +290,7 @@ fn event() -> BoxedStrategy<EntityEvent> {
     prop_oneof![
         (session(), from_session()).prop_map(|(session, message)| EntityEvent::Session(session, message)),
         (key(), id(), option::of(id()), stanza(true)).prop_map(|(sender, id, previous, stanza)| {
-            EntityEvent::Forward(ForwardedStanza { name: ForwardId { sender, id }, previous, stanza })
+            EntityEvent::Forward(ForwardedStanza { name: OutboxEntryId { sender, id }, previous, stanza })
         }),
         stanza(true).prop_map(EntityEvent::Relay),
         (id(), key(), outcome).prop_map(|(id, target, outcome)| {

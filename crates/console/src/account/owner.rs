@@ -144,7 +144,7 @@ impl<'a> AccountOwnerRequest<'a> {
             jid: self.jid.as_str(),
             csrf_token: self.login.csrf_token(),
             note: account_notice,
-            profile: self.call(profiles::Show { jid: self.jid.clone() }).await?,
+            profile: self.call(profiles::ShowProfile { jid: self.jid.clone() }).await?,
             devices: self.call(devices::List { jid: self.jid.clone() }).await?,
             invitations: self.invitations().await?,
             length_min: self.length_min(),
@@ -249,7 +249,7 @@ impl<'a> AccountOwnerRequest<'a> {
     ) -> OperationResult<Result<HttpResponse, &'static str>> {
         let jid = self.jid.clone();
         let typed = values.get("name").trim();
-        let current = self.call(profiles::Show { jid: jid.clone() }).await?.name.unwrap_or_default();
+        let current = self.call(profiles::ShowProfile { jid: jid.clone() }).await?.name.unwrap_or_default();
         let name = match FieldEdit::of_line(values.get("shown-name"), typed, &current) {
             FieldEdit::Untouched => None,
             FieldEdit::Changed if typed.chars().count() > NAME_CHARS_MAX => {

@@ -82,9 +82,9 @@ pub(crate) fn disabled_cell(disabled: &DisabledEntry) -> TableCell {
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&user_list::Show::METADATA)?;
+    request.caller.require_role(&user_list::ShowAccount::METADATA)?;
     let account: AccountJid = parse_required("jid", jid)?;
-    let user = request.call(&user_list::Show { jid: account.clone() }).await?;
+    let user = request.call(&user_list::ShowAccount { jid: account.clone() }).await?;
     let jid = user.jid.as_str();
     let may_change = request.has_rights_over(&account).await?;
     let action = |label: &str, metadata: &OperationMetadata| {

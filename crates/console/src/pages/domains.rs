@@ -36,7 +36,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
             Some(PageLink::new("Groups", address(GROUPS, &values))),
             Some(PageLink::new("Rooms", address(ROOMS, &values))),
             if state == "closed" {
-                change("Open", &domains::Open::METADATA)
+                change("Open", &domains::ReopenDomain::METADATA)
             } else {
                 change("Close", &domains::Close::METADATA)
             },

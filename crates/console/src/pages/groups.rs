@@ -107,9 +107,9 @@ fn room(entry: &GroupEntry) -> TableCell {
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&group_list::Show::METADATA)?;
+    request.caller.require_role(&group_list::ShowGroup::METADATA)?;
     let group = group.parse().map_err(|_| group_forms::no_such_group(group))?;
-    let input = group_list::Show { group, invited: true };
+    let input = group_list::ShowGroup { group, invited: true };
     let GroupDetails { entry, members, invited, pending, warnings } = request.call(&input).await?;
     let host = input.group.domain();
     let list = address(GROUPS, &[("domain", host)]);

@@ -90,7 +90,10 @@ impl MenuEntry {
 
 /// The sections of the menu, each with its heading.
 static MENU: &[(&str, &[MenuEntry])] = &[
-    ("", &[entry(HOME, "Overview", &ops::overview::Show::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18")]),
+    (
+        "",
+        &[entry(HOME, "Overview", &ops::overview::ShowOverview::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18")],
+    ),
     (
         "People",
         &[

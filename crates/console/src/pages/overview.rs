@@ -70,7 +70,7 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut request = request.clone();
     request.query = FormValues::default();
     let request = &request;
-    let overview = request.call(&overview::Show {}).await?;
+    let overview = request.call(&overview::ShowOverview {}).await?;
     let ServerOverview { answered_by, members, history, step_seconds, .. } = &overview;
     let steps = history.len().saturating_sub(1).max(STEPS_MIN);
     let seconds = steps as u64 * step_seconds;
@@ -146,7 +146,10 @@ fn member_card(
         (None, None) => "Not responding".to_owned(),
     };
     let (state, dismiss) = if member.has_crashed {
-        ("crashed", request.action("Dismiss", &cluster::Dismiss::METADATA, &[("name", &member.name)]))
+        (
+            "crashed",
+            request.action("Dismiss", &cluster::DismissClusterMember::METADATA, &[("name", &member.name)]),
+        )
     } else {
         (member.state_name(), None)
     };

@@ -73,8 +73,8 @@ pub(crate) async fn summary(request: &ConsoleRequest, report: &ReportEntry) -> O
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, id: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&report_details::Show::METADATA)?;
-    let details = request.call(&report_details::Show { id: parse_required("id", id)? }).await?;
+    request.caller.require_role(&report_details::ShowReport::METADATA)?;
+    let details = request.call(&report_details::ShowReport { id: parse_required("id", id)? }).await?;
     let report = &details.report;
     let mut page = ConsolePage::new(REPORTS, "Report");
     page.back = Some(PageLink::new("Reports", REPORTS));
@@ -127,7 +127,7 @@ fn sanctions(
     let chosen = (CHOSEN_FIELD, "yes");
     let dismiss = request.action(
         "Dismiss",
-        &reports::Dismiss::METADATA,
+        &reports::DismissReport::METADATA,
         &[("id", &report.id), chosen, ("_next", REPORTS)],
     );
     offer(

@@ -78,8 +78,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&rooms::Show::METADATA)?;
-    let input = rooms::Show { room: parse_required("room", room)? };
+    request.caller.require_role(&rooms::ShowRoom::METADATA)?;
+    let input = rooms::ShowRoom { room: parse_required("room", room)? };
     let details = request.call(&input).await?;
     let room = details.jid.as_str();
     let affiliate = |label, person: &str, affiliation: &str| {

@@ -23,7 +23,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         }
         open => open?,
     };
-    let overview = request.call(&overview::Show {}).await?;
+    let overview = request.call(&overview::ShowOverview {}).await?;
     page.set_actions([
         request.action("Check a server", &s2s::Check::METADATA, &[]).map(PageLink::main),
         request.action("Block a server", &s2s_blocks::Block::METADATA, &[]),
@@ -73,8 +73,8 @@ fn add_blocks(page: &mut ConsolePage, request: &ConsoleRequest, blocks: &Federat
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, domain: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&s2s::Show::METADATA)?;
-    let input = s2s::Show { domain: parse_required("domain", domain)? };
+    request.caller.require_role(&s2s::ShowRemoteDomain::METADATA)?;
+    let input = s2s::ShowRemoteDomain { domain: parse_required("domain", domain)? };
     let details = request.call(&input).await?;
     let action = |label, metadata| request.action(label, metadata, &[("domain", domain)]);
     let mut page = ConsolePage::new(SERVERS, domain);

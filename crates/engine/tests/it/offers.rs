@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use std::sync::Arc;
 use stentor_engine::{
-    Collection, CommandReply, CommitError, Effects, Entity, EntityEvent, EntityKey, Epoch, ForwardId,
-    ForwardedStanza, LaneScheduler, LogId, Now, QueryResult, RequestId, Shell, ShellOutput, StoreQuery,
+    Collection, CommandReply, CommitError, Effects, Entity, EntityEvent, EntityKey, Epoch, ForwardedStanza,
+    LaneScheduler, LogId, Now, OutboxEntryId, QueryResult, RequestId, Shell, ShellOutput, StoreQuery,
     WriteSet,
 };
 use stentor_xmpp::{BareJid, Stanza};
@@ -27,7 +27,7 @@ impl Entity for ForwardingEntity {
             return;
         };
         effects.put(Collection("c"), "k", Bytes::new());
-        let name = ForwardId { sender: self.0.clone(), id: LogId(id) };
+        let name = OutboxEntryId { sender: self.0.clone(), id: LogId(id) };
         let stanza = Stanza::parse("<message/>").expect("a stanza");
         effects.send(key("romeo"), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }));
     }

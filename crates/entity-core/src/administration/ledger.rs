@@ -30,13 +30,13 @@ pub trait LedgerContent {
 }
 
 /// A change as text. It is stored if `after` is the last one.
-pub(crate) struct LedgerRequest<C> {
+pub(crate) struct LedgerChangeRequest<C> {
     pub after: LogId,
     pub text: String,
     content: PhantomData<C>,
 }
 
-impl<C> LedgerRequest<C> {
+impl<C> LedgerChangeRequest<C> {
     pub(crate) fn new(after: LogId, text: String) -> Self {
         Self { after, text, content: PhantomData }
     }
@@ -44,7 +44,7 @@ impl<C> LedgerRequest<C> {
 
 /// The command that stores a change.
 pub(crate) fn command<C: LedgerContent>(after: LogId, text: &str) -> EntityCommand {
-    let mut request = LedgerRequest::<C>::new(after, text.into()).to_iq();
+    let mut request = LedgerChangeRequest::<C>::new(after, text.into()).to_iq();
     request.set_id(Some("change"));
     EntityCommand::Request(request)
 }
@@ -59,7 +59,7 @@ pub struct Ledger<C> {
 
 impl<C: LedgerContent> Ledger<C> {
     fn apply_change(&mut self, request: &Stanza, effects: &mut Effects) -> Option<CommandReply> {
-        let LedgerRequest { after, text, .. } = LedgerRequest::<C>::from_stanza(request)?;
+        let LedgerChangeRequest { after, text, .. } = LedgerChangeRequest::<C>::from_stanza(request)?;
         let (change, log_entry) = C::decode(&text)?;
         if after != self.position? {
             return Some(CommandReply::Exists);

@@ -13,8 +13,8 @@ use crate::lazy_box::ConstEmpty;
 use crate::stanza::xep_0334_hints;
 use std::collections::VecDeque;
 use stentor_engine::{
-    CommandReply, Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome,
-    ForwardedStanza, LogId, Now, RequestId,
+    CommandReply, Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza,
+    LogId, Now, OutboxEntryId, RequestId,
 };
 use stentor_xmpp::{BareJid, Stanza, StanzaError};
 
@@ -31,7 +31,7 @@ pub(super) struct DelegatedBounces {
     waiting: VecDeque<WaitingItem>,
     last_id: u64,
     /// At a host: the last bounces that it has stored.
-    received: VecDeque<ForwardId>,
+    received: VecDeque<OutboxEntryId>,
 }
 
 impl ConstEmpty for DelegatedBounces {
@@ -133,7 +133,7 @@ impl ReliableDelivery {
         }
         // The id is a plain time. So it differs from the ids of an earlier entity, and is far below all ids of the log.
         self.bounces.last_id = now.unix.max(self.bounces.last_id + 1);
-        let name = ForwardId { sender: self.key.clone(), id: LogId(self.bounces.last_id) };
+        let name = OutboxEntryId { sender: self.key.clone(), id: LogId(self.bounces.last_id) };
         let forward = ForwardedStanza { name, previous: None, stanza: error };
         effects.send(host.clone(), EntityEvent::Forward(forward.clone()));
         let bounce = DelegatedBounce { forward, host, domain, retries: 0 };

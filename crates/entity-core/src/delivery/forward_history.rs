@@ -7,8 +7,8 @@ use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
-    Collection, Effects, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, InjectedBugs, LogId,
-    StoredRecord,
+    Collection, Effects, EntityEvent, ForwardConfirmation, ForwardOutcome, InjectedBugs, LogId,
+    OutboxEntryId, StoredRecord,
 };
 use stentor_xmpp::{BareJid, StanzaCondition};
 
@@ -120,7 +120,7 @@ impl ReliableDelivery {
 
     /// The outcome for a forward that must not be decided, since it was decided before, or the one before it is
     /// missing. `None` if the forward is to be decided.
-    pub fn known_outcome(&self, name: &ForwardId, previous: Option<LogId>) -> Option<ForwardOutcome> {
+    pub fn known_outcome(&self, name: &OutboxEntryId, previous: Option<LogId>) -> Option<ForwardOutcome> {
         if self.injected_bugs.is_enabled(InjectedBugs::SKIP_THE_DEDUPE) {
             return None;
         }
@@ -140,7 +140,7 @@ impl ReliableDelivery {
     /// Stores the outcome of a forward, and sends it to the sender.
     pub fn record_and_confirm(
         &mut self,
-        name: ForwardId,
+        name: OutboxEntryId,
         previous: Option<LogId>,
         outcome: ForwardOutcome,
         effects: &mut Effects,
@@ -152,7 +152,7 @@ impl ReliableDelivery {
     /// Stores the outcome of a forward without sending it.
     pub fn record_outcome(
         &mut self,
-        name: &ForwardId,
+        name: &OutboxEntryId,
         previous: Option<LogId>,
         outcome: &ForwardOutcome,
         effects: &mut Effects,
@@ -185,7 +185,7 @@ impl ReliableDelivery {
     }
 
     /// Sends the outcome of a forward to its sender.
-    pub fn confirm(&self, name: ForwardId, outcome: ForwardOutcome, effects: &mut Effects) {
+    pub fn confirm(&self, name: OutboxEntryId, outcome: ForwardOutcome, effects: &mut Effects) {
         let confirmation = ForwardConfirmation { id: name.id, target: self.key.clone(), outcome };
         effects.send(name.sender, EntityEvent::Confirm(confirmation));
     }
@@ -211,7 +211,7 @@ mod tests {
         let mut delivery = ReliableDelivery::new(sender(0), InjectedBugs::default());
         let tenth = SENDERS_MAX / 10;
         let mut decide = |number: usize| {
-            let name = ForwardId { sender: sender(number), id: LogId(number as u64) };
+            let name = OutboxEntryId { sender: sender(number), id: LogId(number as u64) };
             delivery.record_and_confirm(name, None, ForwardOutcome::Accepted, &mut Effects::new());
             let is_known = |number| delivery.forward_history.last.contains_key(sender(number).jid());
             (delivery.forward_history.last.len(), is_known(tenth), is_known(tenth + 2))
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn refusals_are_bounded() {
         let user = |jid| EntityKey::User(BareJid::parse(jid).unwrap());
-        let name = |id| ForwardId { sender: user("bob@b.example"), id: LogId(id) };
+        let name = |id| OutboxEntryId { sender: user("bob@b.example"), id: LogId(id) };
         let mut delivery = ReliableDelivery::new(user("alice@a.example"), InjectedBugs::default());
         let most = REJECTED_MAX as u64;
         for id in 1..=2 * most {

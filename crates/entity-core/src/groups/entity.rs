@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
     CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
-    ForwardId, ForwardOutcome, ForwardedStanza, IDLE_RECORD, LOG, LogAppend, LogId, Now, QueryResult,
+    ForwardOutcome, ForwardedStanza, IDLE_RECORD, LOG, LogAppend, LogId, Now, OutboxEntryId, QueryResult,
     RequestId, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::Stanza;
@@ -35,13 +35,13 @@ const QUEUED_MAX: usize = 4_096;
 enum GroupTask {
     Change(RequestId, GroupChange),
     /// The account that sent this forward is new. It was created at this time.
-    Created(ForwardId, u64),
+    Created(OutboxEntryId, u64),
     /// The account that sent this forward was removed. It was created at this time.
-    Removed(ForwardId, u64),
+    Removed(OutboxEntryId, u64),
     /// The account that sent this forward may have another name or state.
-    MemberChange(ForwardId),
+    MemberChange(OutboxEntryId),
     /// The room that sent this forward has lost the member with this localpart, or has ended.
-    RoomLoss(ForwardId, Option<String>),
+    RoomLoss(OutboxEntryId, Option<String>),
     /// The group has unconfirmed changes from before the entity was loaded.
     Resume,
 }
@@ -196,7 +196,7 @@ impl GroupService {
         }
     }
 
-    fn confirm(&self, name: ForwardId, effects: &mut Effects) {
+    fn confirm(&self, name: OutboxEntryId, effects: &mut Effects) {
         let confirmation =
             ForwardConfirmation { id: name.id, target: self.key.clone(), outcome: ForwardOutcome::Accepted };
         effects.send(name.sender, EntityEvent::Confirm(confirmation));

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::admin_tasks::AdminCommand;
 use crate::admin_tasks::reports::UserReport;
-use crate::administration::ledger::{LedgerContent, LedgerRequest};
+use crate::administration::ledger::{LedgerChangeRequest, LedgerContent};
 use crate::submission::StanzaSubmission;
 use crate::{Hosts, registry, webhooks};
 use stentor_engine::LogId;
@@ -64,7 +64,7 @@ one_of! {
     pub DirectRequest: EraseEntity, ImportBatch, StanzaSubmission, CreateExternalAccount, CreateRoom, RoomDeclaration, OnBehalfRequest
 }
 
-impl<C: LedgerContent> InternalElement for LedgerRequest<C> {
+impl<C: LedgerContent> InternalElement for LedgerChangeRequest<C> {
     const NAMESPACE: &str = DOMAINS;
     const NAME: &str = C::ELEMENT;
 

@@ -162,10 +162,10 @@ elements! { NS;
     /// A reliable message from an account to the host that stores the devices: this device is no longer the account's.
     ReleasePushDevice = "release" { device: String }
     /// From the host that stores the devices to a device's previous account: another one registered it at this time.
-    PushDeviceTakeover = "taken" { device: String, since: u64 }
+    PushDeviceReassignment = "taken" { device: String, since: u64 }
 }
 
 one_of! {
     /// A reliable message about a device.
-    pub PushDeviceMessage: ClaimPushDevice, ReleasePushDevice, PushDeviceTakeover
+    pub PushDeviceMessage: ClaimPushDevice, ReleasePushDevice, PushDeviceReassignment
 }

@@ -6,7 +6,7 @@ use crate::erlang::ErlangTerm;
 use crate::error::Result;
 use crate::groups::name_note;
 use crate::xml::{self, VCARD};
-use stentor_transfer::{TransferContact, TransferMessage, TransferOwner, TransferRecord};
+use stentor_transfer::{TransferMessage, TransferOwner, TransferRecord, TransferRosterItem};
 use stentor_xml::{Element, ElementRef};
 
 /// The reason for a rule of a privacy list that is no block.
@@ -30,7 +30,7 @@ pub(super) fn report_unknown_fields<'a>(
 /// Imports a row of the roster. `ask` is `out` if the user has asked, `in` if the contact has, or `both`.
 pub(super) fn contact(
     owner: &TransferOwner,
-    mut contact: TransferContact,
+    mut contact: TransferRosterItem,
     ask: &str,
     status: &str,
     collector: &ImportCollector<'_>,

@@ -12,7 +12,7 @@ use crate::xml::INVALID;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
-use stentor_transfer::{TransferContact, TransferOwner, TransferRecord, TransferScramKeys};
+use stentor_transfer::{TransferOwner, TransferRecord, TransferRosterItem, TransferScramKeys};
 
 /// Tables without data of users: indexes, counters and caches.
 const IGNORED_TABLES: &[&str] =
@@ -127,11 +127,15 @@ fn read_account_row(table: &str, row: DumpRow<'_>, collector: &ImportCollector<'
             collector.add(owner, TransferRecord::LastLogout { at, status: row.text("status") })
         }
         "roster" => {
-            let contact = TransferContact::new(&address(row.get("jid")), &row.text("subscription"));
+            let contact = TransferRosterItem::new(&address(row.get("jid")), &row.text("subscription"));
             let name = Some(row.text("name"));
             let groups = values(row.get("groups"));
-            let contact =
-                TransferContact { name, groups, is_approved: row.get("approved").is_atom("true"), ..contact };
+            let contact = TransferRosterItem {
+                name,
+                groups,
+                is_approved: row.get("approved").is_atom("true"),
+                ..contact
+            };
             accounts::contact(owner, contact, &row.text("ask"), &row.text("askmessage"), collector)
         }
         "privacy" => read_privacy(owner, row, collector),

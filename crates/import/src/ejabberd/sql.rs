@@ -9,7 +9,7 @@ use crate::erlang::ErlangTerm;
 use crate::error::{MigrationError, Result};
 use crate::groups::SharedGroups;
 use crate::sql::{ArchiveTable, SourceDatabase, SqlRow};
-use stentor_transfer::{TransferContact, TransferOwner, TransferRecord, TransferScramKeys};
+use stentor_transfer::{TransferOwner, TransferRecord, TransferRosterItem, TransferScramKeys};
 
 /// The tables that are read, each with the order that makes two runs alike, and with the columns that are read or have
 /// no data of their own. A table comes after those that it names.
@@ -178,18 +178,23 @@ fn read_account_row(table: &str, jid: &str, row: SqlRow<'_>, collector: &ImportC
             collector.add(owner, TransferRecord::LastLogout { at, status: text("state") })
         }
         "rosterusers" => {
-            let contact =
-                TransferContact::new(row.get("jid"), word(row.get("subscription"), &["both", "to", "from"]));
+            let contact = TransferRosterItem::new(
+                row.get("jid"),
+                word(row.get("subscription"), &["both", "to", "from"]),
+            );
             let ask = word(row.get("ask"), &["both", "in", "out", "subscribe"]);
-            let contact =
-                TransferContact { name: Some(text("nick")), is_approved: row.is_true("approved"), ..contact };
+            let contact = TransferRosterItem {
+                name: Some(text("nick")),
+                is_approved: row.is_true("approved"),
+                ..contact
+            };
             accounts::contact(owner, contact, ask, row.get("askmessage"), collector)
         }
         "rostergroups" => collector.add(
             owner,
-            TransferRecord::Contact(TransferContact {
+            TransferRecord::Contact(TransferRosterItem {
                 groups: vec![text("grp")],
-                ..TransferContact::new(row.get("jid"), "")
+                ..TransferRosterItem::new(row.get("jid"), "")
             }),
         ),
         "privacy_default_list" => collector.remember(&format!("default {jid}"), &row.get("name")),

@@ -14,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use std::cell::RefCell;
 use std::path::Path;
 use stentor_transfer::{
-    TransferContact, TransferFormFields, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord,
+    TransferFormFields, TransferMessage, TransferNodeItem, TransferOwner, TransferRecord, TransferRosterItem,
     TransferScramKeys,
 };
 use stentor_xml::Element;
@@ -293,12 +293,12 @@ impl<'a> ProsodyImporter<'a> {
         for (jid, item) in
             roster.named().filter(|(jid, item)| jid != "pending" || item.get("groups").is_true())
         {
-            let contact = TransferContact {
+            let contact = TransferRosterItem {
                 name: item.get("name").text().map(Into::into),
                 groups: sorted(item.get("groups").named().map(|(group, _)| group)),
                 asks: item.get("ask").is_true(),
                 is_approved: item.get("approved").is_true(),
-                ..TransferContact::new(&jid, item.get("subscription").text().unwrap_or_default())
+                ..TransferRosterItem::new(&jid, item.get("subscription").text().unwrap_or_default())
             };
             self.collector.add(owner, TransferRecord::Contact(contact))?;
         }

@@ -14,7 +14,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use stentor_transfer::{TransferContact, TransferOwner, TransferRecord, TransferScramKeys};
+use stentor_transfer::{TransferOwner, TransferRecord, TransferRosterItem, TransferScramKeys};
 
 /// The hash function whose keys both servers use, unless they are configured otherwise.
 const HASH: &str = "SHA-1";
@@ -250,7 +250,7 @@ impl ExportTarget {
             prepared.ok()
         };
         match &mut record {
-            TransferRecord::Contact(TransferContact { jid, .. })
+            TransferRecord::Contact(TransferRosterItem { jid, .. })
             | TransferRecord::Affiliation { jid, .. }
             | TransferRecord::Subscription { jid, .. } => *jid = accept(address(jid), jid)?,
             TransferRecord::Request { jid, xml } => {

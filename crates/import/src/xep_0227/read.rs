@@ -14,8 +14,8 @@ use percent_encoding::percent_decode_str;
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use stentor_transfer::{
-    TransferContact, TransferCredentials, TransferFormFields, TransferKeyPair, TransferMessage,
-    TransferNodeItem, TransferOwner, TransferRecord, TransferScramKeys,
+    TransferCredentials, TransferFormFields, TransferKeyPair, TransferMessage, TransferNodeItem,
+    TransferOwner, TransferRecord, TransferRosterItem, TransferScramKeys,
 };
 use stentor_xml::{Element, ElementRef};
 
@@ -331,13 +331,13 @@ fn keys(credentials: ElementRef<'_>) -> TransferScramKeys {
     }
 }
 
-fn contact(item: ElementRef<'_>) -> TransferContact {
-    TransferContact {
+fn contact(item: ElementRef<'_>) -> TransferRosterItem {
+    TransferRosterItem {
         name: item.attribute("name").map(Into::into),
         groups: item.children().filter(|child| child.name() == "group").map(ElementRef::text).collect(),
         asks: item.attribute("ask") == Some("subscribe"),
         is_approved: matches!(item.attribute("approved"), Some("true" | "1")),
-        ..TransferContact::new(
+        ..TransferRosterItem::new(
             item.attribute("jid").unwrap_or_default(),
             item.attribute("subscription").unwrap_or_default(),
         )

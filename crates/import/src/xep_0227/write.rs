@@ -8,7 +8,7 @@ use crate::xml::{CLIENT, DELAY, STANZA_IDS, push_attribute, serialize, stamp, ta
 use std::io::Write;
 use std::path::Path;
 use stentor_transfer::{
-    TransferContact, TransferFormFields, TransferMessage, TransferOwner, TransferRecord, TransferScramKeys,
+    TransferFormFields, TransferMessage, TransferOwner, TransferRecord, TransferRosterItem, TransferScramKeys,
 };
 use stentor_xml::{Element, escape_text};
 
@@ -255,7 +255,7 @@ pub(super) fn keys(hash: &str, keys: &TransferScramKeys) -> String {
     xml + "</scram-credentials>"
 }
 
-fn roster_item(contact: &TransferContact) -> String {
+fn roster_item(contact: &TransferRosterItem) -> String {
     let attributes = [
         ("jid", Some(&*contact.jid)),
         ("name", contact.name.as_deref()),

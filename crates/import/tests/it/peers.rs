@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use stentor_import::{ExportTarget, ImportSpool, MigrationReport};
-use stentor_transfer::{TransferContact, TransferOwner};
+use stentor_transfer::{TransferOwner, TransferRosterItem};
 
 /// Writes two accounts with the same password, of which `b` is disabled, and a room. Returns the files by their names.
 fn export(export_target: ExportTarget) -> (BTreeMap<String, String>, MigrationReport) {
@@ -90,7 +90,7 @@ fn ejabberd_gets_only_users_with_one_key() {
 
 #[test]
 fn ejabberd_gets_no_address_that_it_refuses() {
-    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    let contact = |jid| json!({ "contact": TransferRosterItem::new(jid, "both") });
     let message = |from: &str, body: &str| {
         let xml = format!("<message from='{from}' to='a@h/📱'><body>{body}</body></message>");
         json!({ "message": { "at": 1, "xml": xml, "is_archived": false, "is_waiting": true,
@@ -119,7 +119,7 @@ fn ejabberd_gets_no_address_that_it_refuses() {
 
 #[test]
 fn prosody_gets_names_in_its_own_spelling() {
-    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    let contact = |jid| json!({ "contact": TransferRosterItem::new(jid, "both") });
     let records = vec![
         (account("straße"), contact("😀@x")),
         (account("gross"), contact("straße@h")),
@@ -135,7 +135,7 @@ fn prosody_gets_names_in_its_own_spelling() {
 
 #[test]
 fn entries_for_an_omitted_account_do_not_go_to_its_namesake() {
-    let contact = |jid| json!({ "contact": TransferContact::new(jid, "both") });
+    let contact = |jid| json!({ "contact": TransferRosterItem::new(jid, "both") });
     for (export_target, file) in [(ExportTarget::Prosody, "a@h.xml"), (ExportTarget::Ejabberd, "export.xml")]
     {
         let records = vec![

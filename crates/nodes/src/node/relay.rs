@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use stentor_engine::{
     CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardConfirmation,
-    ForwardId, ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, QueryResult, StoreQuery,
+    ForwardOutcome, ForwardedStanza, InjectedBugs, LogId, Now, OutboxEntryId, QueryResult, StoreQuery,
     StoreWrite,
 };
 use stentor_entity_core::delivery::{ReliableDelivery, SEEN};
@@ -323,7 +323,7 @@ impl NodeRelay {
             return;
         }
         let stanza = with_gap_notice(round.forward.stanza.clone().with_to(to.clone()), subscription);
-        let name = ForwardId { sender: self.key.clone(), id: round.forward.name.id };
+        let name = OutboxEntryId { sender: self.key.clone(), id: round.forward.name.id };
         effects.send(account.clone(), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }));
         round.in_flight.insert(account, PendingForward { to, retries, is_deferred: false });
     }
@@ -335,7 +335,7 @@ impl NodeRelay {
         if let Some(subscription) = self.subscribers.get(to) {
             stanza = with_gap_notice(stanza, subscription);
         }
-        let name = ForwardId { sender: self.key.clone(), id };
+        let name = OutboxEntryId { sender: self.key.clone(), id };
         effects.send(account.clone(), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza }));
     }
 

@@ -6,19 +6,19 @@ use super::RemoteDomain;
 use super::limits::{DRAIN_TIMEOUT, IN_FLIGHT_MAX};
 use super::link::RemoteLinkState;
 use std::collections::VecDeque;
-use stentor_engine::{Effects, EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, Now};
+use stentor_engine::{Effects, EntityEvent, ForwardConfirmation, ForwardOutcome, Now, OutboxEntryId};
 
 /// The state for a move. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 pub(super) struct DrainState {
     /// The messages that the peer has acknowledged lately, each with its time.
-    acknowledged: VecDeque<(u64, ForwardId)>,
+    acknowledged: VecDeque<(u64, OutboxEntryId)>,
     /// The end of the wait, once the move has begun.
     deadline: Option<u64>,
 }
 
 impl DrainState {
-    pub(super) fn record_acknowledged(&mut self, now: Now, name: ForwardId) {
+    pub(super) fn record_acknowledged(&mut self, now: Now, name: OutboxEntryId) {
         if self.deadline.is_none() {
             self.prune(now);
         }
@@ -51,7 +51,7 @@ impl RemoteDomain {
             Self::schedule_poll(deadline - now.monotonic, effects);
             return false;
         }
-        for (_, ForwardId { sender, id }) in self.drain.acknowledged.drain(..) {
+        for (_, OutboxEntryId { sender, id }) in self.drain.acknowledged.drain(..) {
             let acknowledged = ForwardConfirmation { id, target: sender, outcome: ForwardOutcome::Accepted };
             effects.send(self.key.clone(), EntityEvent::Confirm(acknowledged));
         }

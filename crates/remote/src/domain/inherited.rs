@@ -3,7 +3,7 @@
 //! presence would arrive last, or would end the next occupant session in a room.
 
 use std::collections::{HashMap, HashSet};
-use stentor_engine::{ForwardId, Now};
+use stentor_engine::{Now, OutboxEntryId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::remote::InheritedMarker;
 use stentor_entity_core::stanza::xep_0045_status::{SELF_PRESENCE, codes};
@@ -24,7 +24,7 @@ pub(super) struct InheritedStanzaFilter {
     /// Clients, each with a room that it has asked to enter.
     joining: HashSet<(Jid, BareJid)>,
     /// Messages that the peer has acknowledged to the previous entity.
-    pub(super) arrived: HashSet<ForwardId>,
+    pub(super) arrived: HashSet<OutboxEntryId>,
 }
 
 impl InheritedStanzaFilter {

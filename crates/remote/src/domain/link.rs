@@ -9,7 +9,7 @@ use super::peer_connection::PeerConnection;
 use super::superseded::SupersedingPresence;
 use super::watchers::PresenceWatchers;
 use std::collections::{BTreeMap, VecDeque};
-use stentor_engine::{Effects, ForwardId, Now, PeerConnectionId, PeerDisconnect};
+use stentor_engine::{Effects, Now, OutboxEntryId, PeerConnectionId, PeerDisconnect};
 use stentor_entity_core::stanza::xep_0334_hints;
 use stentor_xmpp::{BareJid, MessageType, PresenceType, Stanza, StanzaError, StanzaKind};
 
@@ -18,7 +18,7 @@ use stentor_xmpp::{BareJid, MessageType, PresenceType, Stanza, StanzaError, Stan
 pub(super) struct QueuedStanza {
     pub(super) stanza: Stanza,
     /// The name of the forward, if the sender keeps the message until it has arrived.
-    pub(super) name: Option<ForwardId>,
+    pub(super) name: Option<OutboxEntryId>,
     /// When it was sent, milliseconds since 1970 UTC.
     pub(super) at: u64,
     /// How often a stream ended because of this stanza, as far as can be known. With 1 or more it is a suspect: it is
@@ -118,7 +118,7 @@ pub(super) enum RemoteLinkState {
 
 impl RemoteLink {
     /// The next stanza of this link, which was sent at this time. It is not queued yet.
-    pub(super) fn new_item(&mut self, stanza: Stanza, name: Option<ForwardId>, at: u64) -> QueuedStanza {
+    pub(super) fn new_item(&mut self, stanza: Stanza, name: Option<OutboxEntryId>, at: u64) -> QueuedStanza {
         self.last += 1;
         QueuedStanza { stanza, name, at, stream_failures: 0, number: self.last }
     }
@@ -284,7 +284,7 @@ impl RemoteLink {
     }
 
     /// Removes a message that the peer has handled without acknowledging it. Returns whether it was here.
-    pub(super) fn take_arrived(&mut self, name: &ForwardId) -> bool {
+    pub(super) fn take_arrived(&mut self, name: &OutboxEntryId) -> bool {
         let has_name = |queued_stanza: &QueuedStanza| queued_stanza.name.as_ref() == Some(name);
         let mut has_arrived = !self.take_waiting(has_name).is_empty();
         if let RemoteLinkState::Open(open) = &mut self.state {
@@ -296,7 +296,7 @@ impl RemoteLink {
     }
 
     /// True if this message is already queued or in flight.
-    pub(super) fn contains(&self, name: &ForwardId) -> bool {
+    pub(super) fn contains(&self, name: &OutboxEntryId) -> bool {
         self.unconfirmed().any(|item| item.name.as_ref() == Some(name))
     }
 

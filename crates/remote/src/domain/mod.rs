@@ -48,9 +48,9 @@ use receipts::PresenceRounds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use stentor_engine::{
-    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome,
-    ForwardedStanza, InjectedBugs, Now, PeerCommand, PeerConnectionId, QueryResult, RetireReason, SessionKey,
-    StoreQuery, ToSession,
+    CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, ForwardOutcome,
+    ForwardedStanza, InjectedBugs, Now, OutboxEntryId, PeerCommand, PeerConnectionId, QueryResult,
+    RetireReason, SessionKey, StoreQuery, ToSession,
 };
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::occupant_session::{PresenceReceipt, RoomLogAdvance};
@@ -174,7 +174,7 @@ impl Entity for RemoteDomain {
             EntityEvent::MemberLost { member, .. } => self.on_member_lost(member, effects),
             EntityEvent::Confirm(notice) => {
                 if let Some(inherited_filter) = &mut self.inherited_filter {
-                    inherited_filter.arrived.insert(ForwardId { sender: notice.target, id: notice.id });
+                    inherited_filter.arrived.insert(OutboxEntryId { sender: notice.target, id: notice.id });
                 }
             }
             EntityEvent::Timer(_)

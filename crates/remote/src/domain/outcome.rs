@@ -6,7 +6,7 @@ use super::limits::{
 };
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use stentor_engine::{
-    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, LogId,
+    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, LogId, OutboxEntryId,
 };
 use stentor_entity_core::Hosts;
 use stentor_entity_core::delivery::eviction_threshold;
@@ -16,14 +16,14 @@ use stentor_xmpp::{MessageType, Stanza, StanzaCondition, StanzaError, StanzaKind
 #[derive(Debug, Default)]
 pub(super) struct RemoteForwardHistory {
     last: HashMap<EntityKey, LogId>,
-    rejected: VecDeque<(ForwardId, StanzaError)>,
+    rejected: VecDeque<(OutboxEntryId, StanzaError)>,
     /// Senders with messages that found the queue full.
     deferred_senders: BTreeSet<EntityKey>,
 }
 
 impl RemoteForwardHistory {
     /// The outcome of a message that was handled before, and is no longer queued.
-    pub(super) fn known_outcome(&self, name: &ForwardId) -> Option<ForwardOutcome> {
+    pub(super) fn known_outcome(&self, name: &OutboxEntryId) -> Option<ForwardOutcome> {
         if self.last.get(&name.sender).is_none_or(|last| name.id > *last) {
             return None;
         }
@@ -32,11 +32,11 @@ impl RemoteForwardHistory {
     }
 
     /// True if the message before this one is missing.
-    pub(super) fn has_gap(&self, name: &ForwardId, previous: Option<LogId>) -> bool {
+    pub(super) fn has_gap(&self, name: &OutboxEntryId, previous: Option<LogId>) -> bool {
         previous > self.last.get(&name.sender).copied()
     }
 
-    pub(super) fn record(&mut self, name: &ForwardId) {
+    pub(super) fn record(&mut self, name: &OutboxEntryId) {
         if self.last.len() >= SENDERS_MAX && !self.last.contains_key(&name.sender) {
             // The senders with the oldest ids are the least likely to retry.
             let oldest = eviction_threshold(self.last.values().map(|id| id.0).collect());
@@ -52,7 +52,7 @@ impl RemoteForwardHistory {
 impl RemoteDomain {
     /// Leaves the message with its sender, who is asked to retry when the queue has capacity. While the connection
     /// `is_open`, the message counts as in flight, so that its sender slows down.
-    pub(super) fn defer(&mut self, name: ForwardId, is_open: bool, effects: &mut Effects) {
+    pub(super) fn defer(&mut self, name: OutboxEntryId, is_open: bool, effects: &mut Effects) {
         if self.forwards.deferred_senders.len() < DEFERRED_SENDERS_MAX {
             self.forwards.deferred_senders.insert(name.sender.clone());
         }
@@ -65,7 +65,7 @@ impl RemoteDomain {
     pub(super) fn request_retries(&mut self, effects: &mut Effects) -> bool {
         for _ in 0..RETRY_BATCH_SIZE {
             let Some(sender) = self.forwards.deferred_senders.pop_first() else { return false };
-            self.confirm(ForwardId { sender, id: LogId(0) }, ForwardOutcome::Gap, effects);
+            self.confirm(OutboxEntryId { sender, id: LogId(0) }, ForwardOutcome::Gap, effects);
         }
         !self.forwards.deferred_senders.is_empty()
     }
@@ -75,12 +75,12 @@ impl RemoteDomain {
         !self.forwards.deferred_senders.is_empty()
     }
 
-    pub(super) fn confirm(&self, name: ForwardId, outcome: ForwardOutcome, effects: &mut Effects) {
+    pub(super) fn confirm(&self, name: OutboxEntryId, outcome: ForwardOutcome, effects: &mut Effects) {
         let confirmation = ForwardConfirmation { id: name.id, target: self.key.clone(), outcome };
         effects.send(name.sender, EntityEvent::Confirm(confirmation));
     }
 
-    pub(super) fn confirm_rejected(&mut self, name: ForwardId, why: StanzaError, effects: &mut Effects) {
+    pub(super) fn confirm_rejected(&mut self, name: OutboxEntryId, why: StanzaError, effects: &mut Effects) {
         if self.forwards.rejected.len() >= REJECTED_MAX {
             self.forwards.rejected.pop_front();
         }

@@ -5,7 +5,7 @@
 //! Users also report which of their messages the rooms have sent back to them.
 
 use super::RemoteDomain;
-use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardId, ForwardOutcome};
+use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardOutcome, OutboxEntryId};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::remote::{ConnectionLossNotice, ReflectionNotice};
 use stentor_xmpp::{Stanza, StanzaKind, ns};
@@ -39,7 +39,7 @@ impl RemoteDomain {
         else {
             return;
         };
-        let name = ForwardId { sender, id };
+        let name = OutboxEntryId { sender, id };
         if self.links.values_mut().any(|link| link.take_arrived(&name)) {
             self.confirm(name, ForwardOutcome::Accepted, effects);
         }

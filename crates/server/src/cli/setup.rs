@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliOutput, CliSession};
-use stentor_admin::operations::certificates::{CertificateEntry, Renew, Show};
+use stentor_admin::operations::certificates::{CertificateEntry, Renew, ShowCertificate};
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_config::Config;
 use stentor_files::TextReader;
@@ -277,7 +277,7 @@ fn wait_for_certificate(
     domain: &str,
     directory: &str,
 ) -> Result<CertificateEntry, CliError> {
-    let show = Show { domain: domain.to_owned() };
+    let show = ShowCertificate { domain: domain.to_owned() };
     let started = Instant::now();
     let soon = || AdminContext::timestamp(AdminContext::now() + 2_000);
     if matches!(order_status(&cli_session.call(&show)?, &soon()), OrderStatus::Failed(_)) {

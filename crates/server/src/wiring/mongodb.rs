@@ -25,7 +25,7 @@ pub(super) fn settings(config: &Config) -> Result<Box<dyn DatabaseConnector>, Un
         is_tls: store.tls != StoreTls::Off,
         ca_file: store.authority.clone(),
         lanes: u16::try_from(store.lanes).unwrap_or(u16::MAX),
-        gather_time: store.gather_milliseconds.map(Duration::from_millis),
+        batch_delay: store.gather_milliseconds.map(Duration::from_millis),
         readers: usize::try_from(store.readers).ok().filter(|readers| *readers > 0),
         ..MongoConfig::new(store.url.as_deref().unwrap_or_default())
     }))

@@ -25,7 +25,7 @@ pub(crate) fn database(config: &Config) -> Result<PostgresConfig, UnusableFileEr
         PostgresConfig::new(format!("{url}{}sslmode={mode}", if url.contains('?') { '&' } else { '?' }));
     database.readers = usize::try_from(store.readers).ok().filter(|readers| *readers > 0);
     database.lanes = u16::try_from(store.lanes).unwrap_or(u16::MAX);
-    database.gather_time = store.gather_milliseconds.map(Duration::from_millis);
+    database.batch_delay = store.gather_milliseconds.map(Duration::from_millis);
     database.ca_file.clone_from(&store.authority);
     let password = store.password_file.as_deref().map(settings::secret_line).transpose()?;
     database.password = password.map(|password| password.plain.to_string());

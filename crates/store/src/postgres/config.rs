@@ -40,8 +40,8 @@ pub struct PostgresConfig {
     pub schema: String,
     /// The number of lanes, up to [`LANES_MAX`].
     pub lanes: u16,
-    /// The value for [`StoreBackend::gather_time`](crate::StoreBackend::gather_time).
-    pub gather_time: Option<Duration>,
+    /// The value for [`StoreBackend::batch_delay`](crate::StoreBackend::batch_delay).
+    pub batch_delay: Option<Duration>,
     /// How long a batch waits for a database that cannot be reached, before the store fails. The default is two
     /// minutes, which is enough for a restart or the promotion of a stand-by.
     pub retry_timeout: Duration,
@@ -60,7 +60,7 @@ impl PostgresConfig {
             ca_file: None,
             schema: "stentor".to_owned(),
             lanes: 4,
-            gather_time: None,
+            batch_delay: None,
             retry_timeout: Duration::from_secs(120),
             readers: None,
         }
@@ -77,7 +77,7 @@ impl fmt::Debug for PostgresConfig {
             ca_file,
             schema,
             lanes,
-            gather_time,
+            batch_delay,
             retry_timeout,
             readers,
         } = self;
@@ -89,7 +89,7 @@ impl fmt::Debug for PostgresConfig {
             .field("ca_file", ca_file)
             .field("schema", schema)
             .field("lanes", lanes)
-            .field("gather_time", gather_time)
+            .field("batch_delay", batch_delay)
             .field("patience", retry_timeout)
             .field("readers", readers)
             .finish_non_exhaustive()
@@ -160,7 +160,7 @@ pub(super) struct PostgresContext {
     pub(super) tls: MakeRustlsConnect,
     pub(super) schema: String,
     pub(super) lanes: u16,
-    pub(super) gather_time: Option<Duration>,
+    pub(super) batch_delay: Option<Duration>,
     pub(super) retry_timeout: Duration,
     /// The longest time for a statement.
     pub(super) statement_timeout: Duration,
@@ -228,7 +228,7 @@ impl PostgresContext {
             tls: MakeRustlsConnect::new(tls),
             schema: config.schema.clone(),
             lanes: config.lanes.clamp(1, LANES_MAX),
-            gather_time: config.gather_time,
+            batch_delay: config.batch_delay,
             retry_timeout: config.retry_timeout,
             statement_timeout: STATEMENT_TIMEOUT,
             reading: ReadStrategy {

@@ -278,8 +278,8 @@ impl StoreBackend for PostgresLane {
         self.session.disconnect();
     }
 
-    fn gather_time(&self) -> Option<Duration> {
-        self.target.gather_time
+    fn batch_delay(&self) -> Option<Duration> {
+        self.target.batch_delay
     }
 
     fn batch_limits(&self) -> BatchLimits {

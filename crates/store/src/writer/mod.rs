@@ -1,7 +1,7 @@
 //! The writer: takes the waiting sets, decides when a lane commits them, and reports the results.
 //!
 //! - `lane.rs`: the lanes, and which of them have a connection.
-//! - `gather.rs`: when a small batch waits for more.
+//! - `group_commit.rs`: when a small batch waits for more.
 //! - `unfinished.rs`: the age of the oldest write that is not committed.
 //!
 //! A batch begins when no other is in flight. It begins beside others only if it is full, or if the last one is slow.
@@ -10,7 +10,7 @@
 //! There are as many threads as lanes, and all do the same. The thread that decides on a batch also commits and reports
 //! it, so a lone write wakes only one of them.
 
-mod gather;
+mod group_commit;
 mod lane;
 mod unfinished;
 
@@ -18,7 +18,7 @@ use crate::backend::{RejectedOwner, StoreBackend};
 use crate::commits::{CommitNotifier, CommitResult};
 use crate::queue::{BoundedQueue, WakeReason};
 use crate::store::catch_panic;
-use gather::GroupCommitPolicy;
+use group_commit::GroupCommitPolicy;
 use lane::{LanePool, WriterLane};
 use parking_lot::Mutex;
 use std::thread::Builder;
@@ -54,7 +54,7 @@ pub(crate) fn run(
         sets: queue,
         arbiters: notifier,
         lanes: LaneScheduler::new(count).with_sets_max(batching.sets_max),
-        group_commit: GroupCommitPolicy::new(backend.gather_time(), batching, now),
+        group_commit: GroupCommitPolicy::new(backend.batch_delay(), batching, now),
         pool: LanePool::new(backend, further, now),
         sets_max: batching.sets_max,
         waiting_max: batching.sets_max * count,

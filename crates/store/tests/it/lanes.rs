@@ -148,13 +148,13 @@ struct GatedLane {
     gates: Arc<[Mutex<()>; 2]>,
     begun: Sender<(usize, usize)>,
     can_connect: bool,
-    gather_time: Duration,
+    batch_delay: Duration,
 }
 
-fn gated(can_connect: bool, gather_time: Duration) -> (GatedLane, Receiver<(usize, usize)>) {
+fn gated(can_connect: bool, batch_delay: Duration) -> (GatedLane, Receiver<(usize, usize)>) {
     let (begun, begins) = channel();
     let memory = MemoryBackend::new();
-    (GatedLane { lane: 0, memory, gates: Arc::default(), begun, can_connect, gather_time }, begins)
+    (GatedLane { lane: 0, memory, gates: Arc::default(), begun, can_connect, batch_delay }, begins)
 }
 
 impl StoreBackend for GatedLane {
@@ -180,8 +180,8 @@ impl StoreBackend for GatedLane {
         self.begun.send((self.lane, 0)).unwrap();
         if self.can_connect { Ok(()) } else { Err(StoreError::Engine("too many clients".to_owned())) }
     }
-    fn gather_time(&self) -> Option<Duration> {
-        Some(self.gather_time)
+    fn batch_delay(&self) -> Option<Duration> {
+        Some(self.batch_delay)
     }
 }
 

@@ -3,13 +3,13 @@
 use crate::databases::{DatabaseKind, Engines};
 use crate::engines::*;
 use stentor_engine::{
-    CommitError, CommitOffer, EntityKey, ForwardId, ForwardedStanza, LogId, OfferRole, StoreQuery,
+    CommitError, CommitOffer, EntityKey, ForwardedStanza, LogId, OfferRole, OutboxEntryId, StoreQuery,
     StoreWrite, WriteSet,
 };
 use stentor_xmpp::Stanza;
 
 fn follower(sender: &EntityKey, owner: &EntityKey, writes: Vec<StoreWrite>) -> WriteSet {
-    let name = ForwardId { sender: sender.clone(), id: LogId(1) };
+    let name = OutboxEntryId { sender: sender.clone(), id: LogId(1) };
     let stanza = ForwardedStanza { name, previous: None, stanza: Stanza::parse("<message/>").unwrap() };
     WriteSet {
         offer_role: Some(OfferRole::Follower(CommitOffer::new(owner.clone(), stanza))),

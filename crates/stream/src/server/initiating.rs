@@ -9,7 +9,9 @@ use stentor_xml::{Framer, XmlFrame, XmlLimits};
 use stentor_xmpp::{Stanza, StreamCondition, StreamError, ns};
 
 use super::dialback::DialbackVerdict;
-use super::negotiation::{InitiatingContext, InitiatingSecurity, InitiatingStage, InitiatingTransition};
+use super::negotiation::{
+    InitiatingSecurity, InitiatingStage, InitiatingTransition, OutgoingStreamParameters,
+};
 use super::{PeerOutputState, PeerRejection, PeerStreamProgress, header};
 use crate::stage::append;
 use crate::xep_0198;
@@ -67,7 +69,7 @@ pub struct InitiatingStream {
     /// The limits for stanzas that the peer sends on a bidirectional stream.
     stanza_limits: XmlLimits,
     stage: InitiatingStage,
-    shared: InitiatingContext,
+    shared: OutgoingStreamParameters,
 }
 
 impl InitiatingStream {
@@ -80,7 +82,7 @@ impl InitiatingStream {
         is_tls: bool,
         out: &mut Vec<u8>,
     ) -> Self {
-        let mut context = InitiatingContext {
+        let mut context = OutgoingStreamParameters {
             from: from.into(),
             to: to.into(),
             secret,
@@ -168,7 +170,7 @@ impl InitiatingStream {
     fn on_frame(
         stage: &mut InitiatingStage,
         frame: XmlFrame<'_>,
-        context: &mut InitiatingContext,
+        context: &mut OutgoingStreamParameters,
         out: &mut Vec<u8>,
     ) -> InitiatingTransition {
         match frame {

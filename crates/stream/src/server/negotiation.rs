@@ -55,7 +55,7 @@ pub(super) struct PeerFeatures {
 }
 
 #[derive(Debug)]
-pub(super) struct InitiatingContext {
+pub(super) struct OutgoingStreamParameters {
     pub(super) from: Box<str>,
     pub(super) to: Box<str>,
     pub(super) secret: DialbackSecret,
@@ -74,7 +74,7 @@ pub(super) struct InitiatingContext {
 
 pub(super) type InitiatingTransition = Result<Option<InitiatingStage>, PeerRejection>;
 
-impl InitiatingContext {
+impl OutgoingStreamParameters {
     pub(super) fn open(&mut self, out: &mut Vec<u8>) {
         append(out, |out| header::write(Some(&self.from), Some(&self.to), None, out));
         self.sent = PeerOutputState::Header;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{Collection, EntityKey, ForwardOutcome, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::push::{
-    ClaimPushDevice, PushDeviceMessage, PushDeviceTakeover, ReleasePushDevice,
+    ClaimPushDevice, PushDeviceMessage, PushDeviceReassignment, ReleasePushDevice,
 };
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{BareJid, Jid};
@@ -88,7 +88,7 @@ impl PushView<'_> {
                 self.change_owner(device, sender, None)
             }
             // A registration that is newer stays, and claims the device again.
-            PushDeviceMessage::PushDeviceTakeover(PushDeviceTakeover { device, since }) => {
+            PushDeviceMessage::PushDeviceReassignment(PushDeviceReassignment { device, since }) => {
                 if self.claims.remove(&device) {
                     self.clients.retain(|client| {
                         client.since > since || client.device_hash().as_ref() != Some(&device)
@@ -120,7 +120,7 @@ impl PushView<'_> {
             None => self.out.delete(DEVICES, &*device),
         }
         if let Some((since, Ok(earlier))) = since.zip(other.map(|owner| BareJid::parse(&owner))) {
-            let message = PushDeviceTakeover { device, since }.to_message(self.jid(), &earlier);
+            let message = PushDeviceReassignment { device, since }.to_message(self.jid(), &earlier);
             self.post([(EntityKey::User(earlier), message)]);
         }
         FilterStep::CONSUMED

@@ -6,18 +6,18 @@ use crate::user::User;
 use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::protocol;
 use stentor_entity_core::transfer::{ImportResult, invalid_address, stanza_text};
-use stentor_transfer::{TransferContact, TransferRecord};
+use stentor_transfer::{TransferRecord, TransferRosterItem};
 use stentor_xmpp::{BareJid, PresenceType, Stanza, StanzaKind};
 
 /// The contact and the request in a record of the roster. Groups are exported by themselves.
 pub(crate) fn exported_contact(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let item = RosterItem::parse(&record.key, &record.value)?.without_shares();
-    let contact = TransferContact {
+    let contact = TransferRosterItem {
         name: item.shown_name().map(Into::into),
         groups: item.extras.groups.iter().map(ToString::to_string).collect(),
         asks: item.subscription.asks(),
         is_approved: item.subscription.approved,
-        ..TransferContact::new(&record.key, item.subscription.attribute())
+        ..TransferRosterItem::new(&record.key, item.subscription.attribute())
     };
     let request = item
         .extras
@@ -40,7 +40,7 @@ impl User {
     pub(crate) fn import_contact(
         &mut self,
         now: Now,
-        contact: &TransferContact,
+        contact: &TransferRosterItem,
         effects: &mut Effects,
     ) -> ImportResult {
         let mut item = RosterItem::new(BareJid::parse(&contact.jid).map_err(invalid_address)?);

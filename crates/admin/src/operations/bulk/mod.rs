@@ -33,7 +33,8 @@ pub use report::BulkReport;
 /// their passwords and names, so it is safe to import the file again. Bad rows are reported and skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Bulk {
+#[schemars(rename = "Bulk")]
+pub struct CreateAccountsFromCsv {
     /// The CSV file
     #[schemars(example = &"username,password\njuliet,wherefore art thou\n")]
     pub file: TextFile,
@@ -50,7 +51,7 @@ pub struct Bulk {
     pub skip_deleted: bool,
 }
 
-impl Operation for Bulk {
+impl Operation for CreateAccountsFromCsv {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.bulk", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

@@ -15,7 +15,7 @@ use crate::limits::WALK_PAGE_SIZE;
 use crate::log_pages::LogPages;
 use crate::operations::authored_messages::message_page;
 use crate::operations::ban::purge_messages;
-use crate::operations::rooms::Show;
+use crate::operations::rooms::ShowRoom;
 use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
 
 /// How a person appears in a room. What the room passes on to other accounts does not have the person's own address.
@@ -67,7 +67,7 @@ pub(super) async fn has_later_holder(
     since: u64,
 ) -> OperationResult<bool> {
     let room = address.to_bare();
-    match (Show { room: RoomJid(room.clone()) }).run(context, &Caller::operator()).await {
+    match (ShowRoom { room: RoomJid(room.clone()) }).run(context, &Caller::operator()).await {
         Ok(details) if details.nicknames.values().any(|nickname| nickname == address.resource()) => {
             return Ok(true);
         }

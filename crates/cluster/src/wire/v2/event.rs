@@ -7,7 +7,7 @@ use super::error::{get_stanza_error, put_stanza_error};
 use super::{from_session, get_stanza, handover, kind, operator, put_stanza};
 use serde::{Deserialize, Serialize};
 use stentor_engine::{
-    EntityEvent, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId,
+    EntityEvent, ForwardConfirmation, ForwardOutcome, ForwardedStanza, FromSession, LogId, OutboxEntryId,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -77,7 +77,7 @@ pub(super) fn get(kind: u8, reader: &mut FrameReader<'_>) -> Result<EntityEvent,
         kind::FORWARD => {
             let WireForwardId { kind, sender, id, previous } = reader.get()?;
             let stanza = get_stanza(reader)?;
-            let name = ForwardId { sender: to_entity(kind, sender, stanza.from())?, id: LogId(id) };
+            let name = OutboxEntryId { sender: to_entity(kind, sender, stanza.from())?, id: LogId(id) };
             EntityEvent::Forward(ForwardedStanza { name, previous: previous.map(LogId), stanza })
         }
         kind::RELAY => EntityEvent::Relay(get_stanza(reader)?),

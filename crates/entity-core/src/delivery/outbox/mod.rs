@@ -14,8 +14,8 @@ use crate::{Hosts, RouteTarget, timeouts, webhooks};
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use stentor_engine::{
-    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardId, ForwardOutcome, ForwardedStanza,
-    InjectedBugs, LogId, Now, StreamId,
+    Effects, EntityEvent, EntityKey, ForwardConfirmation, ForwardOutcome, ForwardedStanza, InjectedBugs,
+    LogId, Now, OutboxEntryId, StreamId,
 };
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, StanzaError};
 
@@ -335,7 +335,7 @@ impl ReliableDelivery {
     ) -> LogId {
         let stanza = message.stanza.clone();
         let (id, previous) = self.append_outgoing(now, target.clone(), message, effects);
-        let name = ForwardId { sender: self.key.clone(), id };
+        let name = OutboxEntryId { sender: self.key.clone(), id };
         effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));
         self.schedule_retry(effects);
         id
@@ -513,7 +513,7 @@ impl ReliableDelivery {
                 // This shows the remote domain, and the recipient, how long the message has waited.
                 crate::stanza::xep_0203_delay::add(&mut stanza, self.key.jid().domain(), entry.accepted_at);
             }
-            let name = ForwardId { sender: self.key.clone(), id };
+            let name = OutboxEntryId { sender: self.key.clone(), id };
             effects.send(target, EntityEvent::Forward(ForwardedStanza { name, previous, stanza }));
         }
         self.schedule_retry(effects);

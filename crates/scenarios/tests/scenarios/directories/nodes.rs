@@ -1,7 +1,7 @@
 //! The directory of nodes, the relations of people, and the expiry of items (XEP-0060).
 
 use super::*;
-use stentor_engine::{EntityCommand, ForwardId, ForwardedStanza, LogId, RequestId};
+use stentor_engine::{EntityCommand, ForwardedStanza, LogId, OutboxEntryId, RequestId};
 
 const BOB: &str = "bob@a.example";
 
@@ -171,7 +171,7 @@ fn legacy_and_new_nodes_form_one_list() {
         assert_eq!(nodes(&mut harness, BOB, &page(inner)), expected, "{inner}");
     }
     let stanza = Stanza::parse("<message><removed xmlns='urn:stentor:nodes:1'/></message>").unwrap();
-    let name = ForwardId { sender: EntityKey::User(jid(BOB)), id: LogId(1) };
+    let name = OutboxEntryId { sender: EntityKey::User(jid(BOB)), id: LogId(1) };
     harness
         .events
         .push_back((service(), EntityEvent::Forward(ForwardedStanza { name, previous: None, stanza })));

@@ -2,7 +2,7 @@
 
 use super::*;
 use std::collections::BTreeSet;
-use stentor_engine::{EntityCommand, ForwardId, ForwardedStanza, LogId, RequestId};
+use stentor_engine::{EntityCommand, ForwardedStanza, LogId, OutboxEntryId, RequestId};
 
 fn service() -> EntityKey {
     EntityKey::Service(jid("rooms.a.example"))
@@ -32,7 +32,8 @@ fn indexed(hidden: usize, public: usize) -> DirectoryHarness {
 /// Queues the report of a room. `listing` is empty if the room was destroyed.
 fn reports(harness: &mut DirectoryHarness, room: &str, id: u64, listing: &str) {
     let xml = format!("<message><listing xmlns='urn:stentor:rooms:1'>{listing}</listing></message>");
-    let name = ForwardId { sender: EntityKey::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
+    let name =
+        OutboxEntryId { sender: EntityKey::Room(jid(&format!("{room}@rooms.a.example"))), id: LogId(id) };
     let stanza = ForwardedStanza { name, previous: None, stanza: Stanza::parse(&xml).unwrap() };
     harness.events.push_back((service(), EntityEvent::Forward(stanza)));
 }

@@ -3,8 +3,8 @@
 use super::scenario::RemoteScenario;
 use std::collections::{BTreeMap, BTreeSet};
 use stentor_engine::{
-    ClusterMemberId, EntityEvent, EntityKey, ForwardId, ForwardOutcome, ForwardedStanza, FromSession, LogId,
-    OutgoingEffect, SessionKey, ToSession,
+    ClusterMemberId, EntityEvent, EntityKey, ForwardOutcome, ForwardedStanza, FromSession, LogId,
+    OutboxEntryId, OutgoingEffect, SessionKey, ToSession,
 };
 use stentor_xmpp::{BareJid, Stanza};
 
@@ -94,7 +94,7 @@ impl ComponentPool {
     fn writes(&mut self, sender: u64, id: u64) {
         let from = format!("{sender}@capulet.example");
         let text = format!("<message from='{from}/x' to='{POOL}' id='{id}'><body>Hi</body></message>");
-        let name = ForwardId { sender: EntityKey::User(BareJid::parse(&from).unwrap()), id: LogId(id) };
+        let name = OutboxEntryId { sender: EntityKey::User(BareJid::parse(&from).unwrap()), id: LogId(id) };
         self.handle(EntityEvent::Forward(ForwardedStanza {
             name,
             previous: None,

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 use stentor_engine::{
-    Effects, Entity, EntityEvent, EntityKey, Epoch, ForwardId, ForwardOutcome, ForwardedStanza, LogId, Now,
-    OutgoingEffect, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent, RetireReason, ToSession,
+    Effects, Entity, EntityEvent, EntityKey, Epoch, ForwardOutcome, ForwardedStanza, LogId, Now,
+    OutboxEntryId, OutgoingEffect, PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent, RetireReason,
+    ToSession,
 };
 use stentor_entities::KINDS;
 use stentor_entity_core::{
@@ -134,7 +135,7 @@ impl RemoteScenario {
             "<message from='juliet@capulet.example/x' to='romeo@montague.example' id='{id}'><body>Hi</body></message>"
         );
         let sender = EntityKey::User(BareJid::parse("juliet@capulet.example").expect("valid"));
-        let name = ForwardId { sender, id: LogId(id) };
+        let name = OutboxEntryId { sender, id: LogId(id) };
         let stanza = Stanza::parse(&text).expect("valid");
         self.handle(EntityEvent::Forward(ForwardedStanza { name, previous: previous.map(LogId), stanza }))
     }

@@ -42,7 +42,7 @@ impl PendingGroups {
 fn wait_for_group(cli_session: &CliSession, address: &str, started: Instant) -> Result<(), CliError> {
     // A group with an invalid address was not imported.
     let Ok(group) = address.parse() else { return Ok(()) };
-    let show = group_list::Show { group, invited: false };
+    let show = group_list::ShowGroup { group, invited: false };
     let ticker = ProgressTicker::new(cli_session.output);
     while started.elapsed() < GROUP_TIMEOUT {
         match call(cli_session, &show) {

@@ -179,8 +179,8 @@ mod tests {
             assert_eq!(run(None, messages(rate)).2, 0, "{rate} a second");
         }
         let unhindered = run(NEVER, messages(2_000)).0;
-        let gathered = run(None, messages(2_000)).0;
-        assert!(gathered * 10 < unhindered * 6, "{gathered} commits, against {unhindered}");
+        let batched = run(None, messages(2_000)).0;
+        assert!(batched * 10 < unhindered * 6, "{batched} commits, against {unhindered}");
     }
 
     /// One of three members gets about every third set.
