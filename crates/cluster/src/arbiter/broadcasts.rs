@@ -50,33 +50,33 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Adds an effect to its sender's queue. Above the backlog limit, batches are sent without a pause. The arbiter
     /// then falls behind, and its sessions stop reading.
     pub(super) fn enqueue(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
-        let broadcasts = &mut self.0.state().broadcasts;
+        let broadcasts = &mut self.driver.state().broadcasts;
         broadcasts.weight += weight(&effect);
         broadcasts.queues.entry(owner.clone()).or_default().push_back((epoch, effect));
         let excess = broadcasts.weight.saturating_sub(BROADCAST_BACKLOG_MAX);
         self.send_round_robin(excess);
-        if !self.0.state().broadcasts.is_timer_set {
+        if !self.driver.state().broadcasts.is_timer_set {
             self.send_next_batch();
         }
     }
 
     /// Sends a batch and sets the timer for the next. The batch size grows with the number of threads in the cluster.
     pub(super) fn send_next_batch(&mut self) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let threads = usize::from(state.arbiters) * state.table().members().len().max(1);
         self.send_round_robin((D::BROADCAST_BATCH_SIZE * threads).min(BROADCAST_BATCH_SIZE_MAX));
-        let broadcasts = &mut self.0.state().broadcasts;
+        let broadcasts = &mut self.driver.state().broadcasts;
         broadcasts.is_timer_set = !broadcasts.is_empty();
         if broadcasts.is_timer_set {
             // Timers run only after the work that is ready.
-            self.0.set_timer(1, ArbiterTimer::BroadcastBatch);
+            self.driver.set_timer(1, ArbiterTimer::BroadcastBatch);
         }
     }
 
     fn send_round_robin(&mut self, mut budget: usize) {
         while budget > 0
-            && self.0.may_release()
-            && let Some(owner) = self.0.state().broadcasts.next_sender()
+            && self.driver.may_release()
+            && let Some(owner) = self.driver.state().broadcasts.next_sender()
         {
             budget = self.send_queued(&owner, budget);
         }
@@ -84,9 +84,9 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Sends all queued effects of the entities of a slot that is about to move.
     pub(super) fn finish_broadcasts(&mut self, slot: Slot) {
-        let senders = self.0.state().broadcasts.queues.keys().filter(|key| key.slot() == slot);
+        let senders = self.driver.state().broadcasts.queues.keys().filter(|key| key.slot() == slot);
         for owner in senders.cloned().collect::<Vec<_>>() {
-            if self.0.may_release() {
+            if self.driver.may_release() {
                 self.send_queued(&owner, usize::MAX);
             }
         }
@@ -94,11 +94,11 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Sends up to `budget` events of one sender. Returns the remaining budget.
     fn send_queued(&mut self, owner: &EntityKey, mut budget: usize) -> usize {
-        let Some(mut queue) = self.0.state().broadcasts.queues.remove(owner) else { return budget };
+        let Some(mut queue) = self.driver.state().broadcasts.queues.remove(owner) else { return budget };
         while budget > 0
             && let Some((epoch, mut effect)) = queue.pop_front()
         {
-            self.0.state().broadcasts.weight -= weight(&effect);
+            self.driver.state().broadcasts.weight -= weight(&effect);
             let OutgoingEffect::Broadcast(broadcast) = &mut effect else {
                 budget -= 1;
                 self.send_now(owner, epoch, effect);
@@ -106,17 +106,17 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             };
             for stanza in broadcast.take(budget) {
                 budget -= 1;
-                if let Some(to) = stanza.to().and_then(|to| self.0.entity_of(to)) {
+                if let Some(to) = stanza.to().and_then(|to| self.driver.entity_of(to)) {
                     self.send_now(owner, epoch, OutgoingEffect::Event(to, EntityEvent::Relay(stanza)));
                 }
             }
             if broadcast.remaining() > 0 {
-                self.0.state().broadcasts.weight += broadcast.remaining();
+                self.driver.state().broadcasts.weight += broadcast.remaining();
                 queue.push_front((epoch, effect));
             }
         }
         if !queue.is_empty() {
-            self.0.state().broadcasts.queues.insert(owner.clone(), queue);
+            self.driver.state().broadcasts.queues.insert(owner.clone(), queue);
         }
         budget
     }

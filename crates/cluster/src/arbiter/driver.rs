@@ -28,7 +28,7 @@ pub trait ArbiterDriver: Sized {
 
     /// The arbiter, whose methods make the decisions.
     fn decide(&mut self) -> Arbiter<'_, Self> {
-        Arbiter(self)
+        Arbiter { driver: self }
     }
 
     /// The time in milliseconds, from a monotonic clock.

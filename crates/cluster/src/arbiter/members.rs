@@ -114,24 +114,24 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Handles messages from another member, whose table was not newer than this arbiter's.
     pub(super) fn handle_member_messages(&mut self, member: ClusterMemberId, items: Vec<ToClusterMember>) {
-        self.0.record_metric(MetricEvent::FromMembers(items.len()));
+        self.driver.record_metric(MetricEvent::FromMembers(items.len()));
         for item in items {
             match item {
                 ToClusterMember::Event { source: EventSource::Entity(slot, epoch), .. }
                 | ToClusterMember::Session { source: (slot, epoch), .. }
-                    if self.0.state().slots.is_stale(slot, epoch) =>
+                    if self.driver.state().slots.is_stale(slot, epoch) =>
                 {
-                    self.0.record_metric(MetricEvent::Stale(Some(member)));
+                    self.driver.record_metric(MetricEvent::Stale(Some(member)));
                 }
                 ToClusterMember::Event { source, key, epoch, event } => {
-                    if self.0.state().slots.is_current(&key, epoch) {
+                    if self.driver.state().slots.is_current(&key, epoch) {
                         if let Some(event) = self.register_remote_request(member, event) {
                             self.dispatch(source, key, event);
                         }
                     } else {
-                        self.0.record_metric(MetricEvent::Returned);
-                        let version = self.0.state().slots.table().version();
-                        self.0.send_to_member(member, ToClusterMember::Returned { version, key, event });
+                        self.driver.record_metric(MetricEvent::Returned);
+                        let version = self.driver.state().slots.table().version();
+                        self.driver.send_to_member(member, ToClusterMember::Returned { version, key, event });
                     }
                 }
                 ToClusterMember::Session { source, session, message, .. } => {
@@ -139,13 +139,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                 }
                 ToClusterMember::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
                 ToClusterMember::Request(request_id, request) => {
-                    self.0.handle_member_request(member, request_id, request)
+                    self.driver.handle_member_request(member, request_id, request)
                 }
                 ToClusterMember::Response(request_id, response) => {
                     self.on_member_response(request_id, Some(response))
                 }
                 ToClusterMember::Returned { key, event, .. } if is_overtaken(&event) => {
-                    self.0.record_metric(MetricEvent::Overtaken);
+                    self.driver.record_metric(MetricEvent::Overtaken);
                     self.decline(&key, event);
                 }
                 ToClusterMember::Returned { version, key, event } => {
@@ -163,29 +163,29 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         event: EntityEvent,
     ) -> Option<EntityEvent> {
         let EntityEvent::Command(request_id, command) = event else { return Some(event) };
-        let local_id = self.0.requests().register_remote(member, request_id);
+        let local_id = self.driver.requests().register_remote(member, request_id);
         if local_id.is_none() {
-            self.0.send_to_member(member, ToClusterMember::Reply(request_id, CommandReply::Failed));
+            self.driver.send_to_member(member, ToClusterMember::Reply(request_id, CommandReply::Failed));
         }
         local_id.map(|local_id| EntityEvent::Command(local_id, command))
     }
 
     /// A member was removed, and its sessions with it. Their events are dropped, and entities detach them.
     pub(super) fn on_member_removed(&mut self, member: ClusterMemberId, barrier: &ArbiterBarrier) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let given = state.slots.on_member_removed(member);
         state.returned.on_member_removed(member);
-        self.0.notify_entities(|key| {
+        self.driver.notify_entities(|key| {
             Some(ToEntity::Event(EntityEvent::MemberLost {
                 member,
                 was_previous_owner: given.contains(&key.slot()),
             }))
         });
         if barrier.is_last() {
-            self.0.requests().on_member_removed(member);
+            self.driver.requests().on_member_removed(member);
         }
         // The messages that the member had not accepted were returned before this.
-        self.0.state().attaching.on_member_removed(member);
+        self.driver.state().attaching.on_member_removed(member);
         self.notify_attached();
     }
 }

@@ -26,4 +26,6 @@ pub use waiting::{ArbiterBarrier, HandoverProgress};
 pub(crate) use waiting::{PendingAttachments, is_overtaken};
 
 /// The decisions of an arbiter, which its driver carries out.
-pub struct Arbiter<'a, D>(&'a mut D);
+pub struct Arbiter<'a, D> {
+    driver: &'a mut D,
+}

@@ -19,18 +19,20 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
                         .offer_made()
                         .filter(|offer| self.epoch_for_offer(&offer.recipient, 0).is_some())
                         .cloned();
-                    self.0.write(set, offer);
+                    self.driver.write(set, offer);
                 }
-                ShellOutput::Load(queries) => self.0.query_store(owner, epoch, queries, None),
+                ShellOutput::Load(queries) => self.driver.query_store(owner, epoch, queries, None),
                 ShellOutput::Timer(after, token) => {
-                    self.0.set_timer(after, ArbiterTimer::Entity(owner.clone(), epoch, token));
+                    self.driver.set_timer(after, ArbiterTimer::Entity(owner.clone(), epoch, token));
                 }
-                ShellOutput::Send(sent) if self.0.state().stalled.is_empty() && self.0.may_release() => {
+                ShellOutput::Send(sent)
+                    if self.driver.state().stalled.is_empty() && self.driver.may_release() =>
+                {
                     self.release(owner, epoch, sent);
                 }
                 ShellOutput::Send(sent) => {
-                    self.0.record_metric(MetricEvent::Withheld);
-                    self.0.state().stalled.push(owner.clone(), epoch, sent);
+                    self.driver.record_metric(MetricEvent::Withheld);
+                    self.driver.state().stalled.push(owner.clone(), epoch, sent);
                 }
             }
         }
@@ -39,7 +41,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// The epoch of an entity of this member, unless an offer to it could overtake an event that waits here. `version`
     /// is that of the table by which the offer was sent.
     pub fn epoch_for_offer(&mut self, key: &EntityKey, version: u64) -> Option<Epoch> {
-        let state = self.0.state();
+        let state = self.driver.state();
         if !state.stalled.is_empty() || version > state.table().version() {
             return None;
         }
@@ -48,17 +50,17 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// The lease is valid again. Sends the effects that have waited, except for those of slots that have moved.
     pub(super) fn resume_releasing(&mut self) {
-        while self.0.may_release()
-            && let Some((owner, epoch, sent)) = self.0.state().stalled.pop()
+        while self.driver.may_release()
+            && let Some((owner, epoch, sent)) = self.driver.state().stalled.pop()
         {
-            self.0.record_metric(MetricEvent::Released);
+            self.driver.record_metric(MetricEvent::Released);
             self.release(&owner, epoch, sent);
         }
         self.report_quiesced();
     }
 
     fn release(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
-        if self.0.state().broadcasts.must_queue(owner, &effect) {
+        if self.driver.state().broadcasts.must_queue(owner, &effect) {
             self.enqueue(owner, epoch, effect);
         } else {
             self.send_now(owner, epoch, effect);
@@ -67,36 +69,40 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     pub(super) fn send_now(&mut self, owner: &EntityKey, epoch: Epoch, effect: OutgoingEffect) {
         let slot = owner.slot();
-        if self.0.state().slots.is_stale(slot, epoch) {
+        if self.driver.state().slots.is_stale(slot, epoch) {
             // The slot has moved, and this effect comes from the entity's old mailbox.
             return;
         }
-        self.0.on_effect_sent(owner, epoch, &effect);
+        self.driver.on_effect_sent(owner, epoch, &effect);
         match effect {
             OutgoingEffect::Event(key, event) => self.dispatch(EventSource::Entity(slot, epoch), key, event),
             OutgoingEffect::Broadcast(_) => self.enqueue(owner, epoch, effect),
             OutgoingEffect::Session(session, message) => self.send_to_session(owner, epoch, session, message),
             OutgoingEffect::Reply(request_id, reply) => self.deliver_reply(request_id, reply),
-            OutgoingEffect::Query(token, queries) => self.0.query_store(owner, epoch, queries, Some(token)),
-            OutgoingEffect::Peer(command) => self.0.send_peer_command(owner, epoch, command),
-            OutgoingEffect::DeriveKeys(token, password) => self.0.derive_keys(owner, epoch, token, password),
-            OutgoingEffect::Call(request) => self.0.record_metric(MetricEvent::ServerCall(request)),
+            OutgoingEffect::Query(token, queries) => {
+                self.driver.query_store(owner, epoch, queries, Some(token))
+            }
+            OutgoingEffect::Peer(command) => self.driver.send_peer_command(owner, epoch, command),
+            OutgoingEffect::DeriveKeys(token, password) => {
+                self.driver.derive_keys(owner, epoch, token, password)
+            }
+            OutgoingEffect::Call(request) => self.driver.record_metric(MetricEvent::ServerCall(request)),
             OutgoingEffect::Unreadable(value) => {
-                self.0.record_metric(MetricEvent::Unreadable(owner.clone(), value))
+                self.driver.record_metric(MetricEvent::Unreadable(owner.clone(), value))
             }
             OutgoingEffect::LimitReached(text) => {
-                self.0.record_metric(MetricEvent::LimitReached(owner.clone(), text))
+                self.driver.record_metric(MetricEvent::LimitReached(owner.clone(), text))
             }
-            OutgoingEffect::AbuseReport(report) => self.0.record_metric(MetricEvent::Reported(report)),
+            OutgoingEffect::AbuseReport(report) => self.driver.record_metric(MetricEvent::Reported(report)),
         }
     }
 
     /// Delivers an entity's reply to the requester, in this process or at another member.
     pub(super) fn deliver_reply(&mut self, request_id: RequestId, reply: CommandReply) {
-        match self.0.requests().take(request_id) {
-            Some(RequestOrigin::Local(requester)) => self.0.reply(requester, reply),
+        match self.driver.requests().take(request_id) {
+            Some(RequestOrigin::Local(requester)) => self.driver.reply(requester, reply),
             Some(RequestOrigin::Member(member, request_id)) => {
-                self.0.send_to_member(member, ToClusterMember::Reply(request_id, reply))
+                self.driver.send_to_member(member, ToClusterMember::Reply(request_id, reply))
             }
             None => {}
         }
@@ -105,18 +111,18 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Sends a request that is addressed to another member itself. If too many requests are pending, `requester` is
     /// dropped.
     pub fn send_member_request(&mut self, member: ClusterMemberId, requester: D::Requester, request: Bytes) {
-        if let Some(request_id) = self.0.requests().register(requester) {
-            self.0.requests().set_responder(request_id, Some(member));
-            self.0.send_to_member(member, ToClusterMember::Request(request_id, request));
+        if let Some(request_id) = self.driver.requests().register(requester) {
+            self.driver.requests().set_responder(request_id, Some(member));
+            self.driver.send_to_member(member, ToClusterMember::Request(request_id, request));
         }
     }
 
     /// Handles another member's response. It is `None` if the request could not be sent.
     pub(super) fn on_member_response(&mut self, request_id: RequestId, response: Option<Bytes>) {
         if let (Some(RequestOrigin::Local(requester)), Some(response)) =
-            (self.0.requests().take(request_id), response)
+            (self.driver.requests().take(request_id), response)
         {
-            self.0.deliver_member_response(requester, response);
+            self.driver.deliver_member_response(requester, response);
         }
     }
 }

@@ -37,7 +37,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Sends an event to an entity, wherever that is.
     pub fn dispatch(&mut self, source: EventSource, key: EntityKey, event: EntityEvent) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let arbiter = arbiter_of(key.slot(), state.arbiters);
         if arbiter == state.number {
             self.admit(source, key, event);
@@ -45,11 +45,11 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
         let table = state.slots.table().version();
         let is_report = matches!((&key, &event), (EntityKey::Service(_), EntityEvent::Forward(_)));
-        self.0.send_to_arbiter(arbiter, ToArbiter::Event { table, source, key, event });
+        self.driver.send_to_arbiter(arbiter, ToArbiter::Event { table, source, key, event });
         if is_report {
             // Buffers are sent in any order. If the response of the room or node left first, the client's next request
             // could reach the service before this report.
-            self.0.flush_to_arbiter(arbiter);
+            self.driver.flush_to_arbiter(arbiter);
         }
     }
 
@@ -63,7 +63,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         key: EntityKey,
         event: EntityEvent,
     ) {
-        let state = self.0.state();
+        let state = self.driver.state();
         if version <= state.slots.table().version() {
             self.dispatch(source, key, event);
         } else if let Some((key, event)) = state.returned.push(version, key, event) {
@@ -73,7 +73,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Handles an event for an entity that belongs to this arbiter's number, at whichever member.
     pub(super) fn admit(&mut self, source: EventSource, key: EntityKey, event: EntityEvent) {
-        let state = self.0.state();
+        let state = self.driver.state();
         if state.stalled.is_full() && event.is_gated() {
             self.reject(RejectReason::Lease, &key, event);
             return;
@@ -88,7 +88,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             RouteDecision::Remote(member, epoch, event) => {
                 self.send_to_owner(source, key, (member, epoch), event)
             }
-            RouteDecision::Held => self.0.record_metric(MetricEvent::Held),
+            RouteDecision::Held => self.driver.record_metric(MetricEvent::Held),
             RouteDecision::Rejected(event) => self.reject(RejectReason::Slot, &key, event),
         }
     }
@@ -103,25 +103,25 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         mut event: EntityEvent,
     ) {
         if let EntityEvent::Command(request_id, _) = &mut event {
-            if let Some((requester, number)) = self.0.requests().take_remote(*request_id) {
+            if let Some((requester, number)) = self.driver.requests().take_remote(*request_id) {
                 *request_id = number;
-                let version = self.0.state().slots.table().version();
-                self.0.send_to_member(requester, ToClusterMember::Returned { version, key, event });
+                let version = self.driver.state().slots.table().version();
+                self.driver.send_to_member(requester, ToClusterMember::Returned { version, key, event });
                 return;
             }
-            self.0.requests().set_responder(*request_id, Some(member));
+            self.driver.requests().set_responder(*request_id, Some(member));
         }
-        self.0.send_to_member(member, ToClusterMember::Event { source, key, epoch, event });
+        self.driver.send_to_member(member, ToClusterMember::Event { source, key, epoch, event });
     }
 
     fn deliver(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) {
         if let EntityEvent::Command(request_id, _) = &event {
-            self.0.requests().set_delivered(*request_id, key.slot());
+            self.driver.requests().set_delivered(*request_id, key.slot());
         }
-        let mailbox_result = match self.0.try_deliver(key, epoch, event) {
+        let mailbox_result = match self.driver.try_deliver(key, epoch, event) {
             MailboxResult::NotLoaded(event) => {
                 self.load(key, epoch);
-                self.0.try_deliver(key, epoch, event)
+                self.driver.try_deliver(key, epoch, event)
             }
             mailbox_result => mailbox_result,
         };
@@ -131,8 +131,8 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     }
 
     fn load(&mut self, key: &EntityKey, epoch: Epoch) {
-        self.0.load(key, epoch);
-        if let Some(lost) = self.0.state().slots.taken_over(key.slot()) {
+        self.driver.load(key, epoch);
+        if let Some(lost) = self.driver.state().slots.taken_over(key.slot()) {
             self.deliver_own(key, epoch, EntityEvent::TakenOver(lost));
         }
     }
@@ -141,7 +141,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// quiesces, because all work in flight must finish.
     pub fn deliver_own(&mut self, key: &EntityKey, epoch: Epoch, event: EntityEvent) {
         // If the entity has ended, nobody waits for the event.
-        let _ = self.0.try_deliver(key, epoch, event);
+        let _ = self.driver.try_deliver(key, epoch, event);
     }
 
     /// Handles the result of an entity's store query. Without a token, it is the data with which the entity is loaded.
@@ -154,7 +154,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     ) {
         match token {
             Some(token) => self.deliver_own(key, epoch, EntityEvent::Rows(token, query_result)),
-            None => self.0.post(key, epoch, SupervisorMessage::Loaded(query_result)),
+            None => self.driver.post(key, epoch, SupervisorMessage::Loaded(query_result)),
         }
     }
 
@@ -166,18 +166,18 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         ticket: u64,
         result: Result<(), CommitError>,
     ) {
-        self.0.post(key, epoch, SupervisorMessage::Committed(ticket, result));
+        self.driver.post(key, epoch, SupervisorMessage::Committed(ticket, result));
     }
 
     /// Rejects an event for which there is no capacity, so that its sender learns of the loss.
     pub fn reject(&mut self, reason: RejectReason, key: &EntityKey, event: EntityEvent) {
-        self.0.record_metric(MetricEvent::Rejected(reason));
+        self.driver.record_metric(MetricEvent::Rejected(reason));
         self.decline(key, event);
     }
 
     pub(super) fn decline(&mut self, key: &EntityKey, event: EntityEvent) {
-        let epoch = self.0.state().slots.table().owner(key.slot()).epoch;
-        match rejection_for(event, |address| self.0.entity_of(address)) {
+        let epoch = self.driver.state().slots.table().owner(key.slot()).epoch;
+        match rejection_for(event, |address| self.driver.entity_of(address)) {
             Some(OutgoingEffect::Session(session, message)) => {
                 self.send_to_session(key, epoch, session, message)
             }
@@ -196,12 +196,13 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         message: ToSession,
     ) {
         let source = (owner.slot(), epoch);
-        if session.member == self.0.state().slots.me() {
+        if session.member == self.driver.state().slots.me() {
             self.send_to_local_session(source, session, message);
             return;
         }
         let owner = Some(owner.clone());
-        self.0.send_to_member(session.member, ToClusterMember::Session { owner, source, session, message });
+        self.driver
+            .send_to_member(session.member, ToClusterMember::Session { owner, source, session, message });
     }
 
     /// Sends a message to a session of this member. A message of a slot's former owner is dropped. The session may be
@@ -212,28 +213,28 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         session: SessionKey,
         message: ToSession,
     ) {
-        let state = self.0.state();
+        let state = self.driver.state();
         if session.arbiter != state.number {
-            self.0.send_to_arbiter(session.arbiter, ToArbiter::Session(source, session, message));
+            self.driver.send_to_arbiter(session.arbiter, ToArbiter::Session(source, session, message));
             return;
         }
         if state.slots.is_stale(source.0, source.1) {
-            self.0.record_metric(MetricEvent::Stale(None));
+            self.driver.record_metric(MetricEvent::Stale(None));
             return;
         }
-        self.0.send_to_session(session.serial, message);
+        self.driver.send_to_session(session.serial, message);
     }
 
     /// A session of this arbiter has ended. Notifies its user, on whichever member the user is, also while its slot
     /// moves.
     pub fn on_session_end(&mut self, end: SessionEnd<'_>) {
-        let now = self.0.now();
+        let now = self.driver.now();
         let user = end.user;
-        let state = self.0.state();
+        let state = self.driver.state();
         let is_cut = state.attaching.is_pending(end.session.serial);
         let events = state.detached_streams.on_session_end(now, end, &state.attaching, state.slots.table());
         if is_cut {
-            self.0.record_metric(MetricEvent::StreamInterrupted);
+            self.driver.record_metric(MetricEvent::StreamInterrupted);
         }
         for event in events {
             self.dispatch(EventSource::Member, user.clone(), event);
@@ -246,19 +247,19 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         match timer {
             ArbiterTimer::Entity(key, epoch, token) => {
                 if let MailboxResult::NotLoaded(event) =
-                    self.0.try_deliver(&key, epoch, EntityEvent::Timer(token))
-                    && self.0.state().slots.is_current(&key, epoch)
+                    self.driver.try_deliver(&key, epoch, EntityEvent::Timer(token))
+                    && self.driver.state().slots.is_current(&key, epoch)
                 {
                     // The entity was dropped because it was idle. It is loaded again, unless another member owns it
                     // now.
                     self.admit(EventSource::Member, key, event);
                 }
             }
-            ArbiterTimer::Idle(key, epoch) => self.0.post(&key, epoch, SupervisorMessage::StopIfIdle),
+            ArbiterTimer::Idle(key, epoch) => self.driver.post(&key, epoch, SupervisorMessage::StopIfIdle),
             ArbiterTimer::BroadcastBatch => self.send_next_batch(),
             ArbiterTimer::ExpireStreams => {
-                let now = self.0.now();
-                let state = self.0.state();
+                let now = self.driver.now();
+                let state = self.driver.state();
                 state.is_expiry_scheduled = false;
                 state.detached_streams.expire(now);
                 self.schedule_stream_expiry();
@@ -268,10 +269,10 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Sets the timer that drops the streams of sessions that ended long ago, as long as ended sessions have streams.
     fn schedule_stream_expiry(&mut self) {
-        let state = self.0.state();
+        let state = self.driver.state();
         if state.detached_streams.has_ended() && !state.is_expiry_scheduled {
             state.is_expiry_scheduled = true;
-            self.0.set_timer(GATHER_TIMEOUT_MS, ArbiterTimer::ExpireStreams);
+            self.driver.set_timer(GATHER_TIMEOUT_MS, ArbiterTimer::ExpireStreams);
         }
     }
 }

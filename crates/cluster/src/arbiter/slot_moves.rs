@@ -17,34 +17,34 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// them fail. Sessions attach to the next owners of their users. Held events are routed again.
     pub(super) fn install_table(&mut self, table: Arc<RoutingTable>) {
         let version = table.version();
-        let moved = self.0.state().slots.install(table);
+        let moved = self.driver.state().slots.install(table);
         if !moved.lost.is_empty() {
-            self.0.drop_entities(&moved.lost);
-            let state = self.0.state();
+            self.driver.drop_entities(&moved.lost);
+            let state = self.driver.state();
             let number = state.number;
             let arbiters = state.arbiters;
             let is_lost = |slot| moved.lost.contains(&slot) && arbiter_of(slot, arbiters) == number;
-            for request_id in self.0.requests().delivered_in(is_lost) {
+            for request_id in self.driver.requests().delivered_in(is_lost) {
                 self.deliver_reply(request_id, CommandReply::Failed);
             }
         }
         for slot in moved.lost {
-            self.0.state().retiring.remove(slot);
+            self.driver.state().retiring.remove(slot);
             self.hand_over_detached_streams(slot);
         }
         for (key, event) in moved.declined {
-            self.0.record_metric(MetricEvent::Overtaken);
+            self.driver.record_metric(MetricEvent::Overtaken);
             self.decline(&key, event);
         }
         for (key, event) in moved.released {
             self.admit(EventSource::Member, key, event);
         }
-        for (key, event) in self.0.state().returned.take(version) {
+        for (key, event) in self.driver.state().returned.take(version) {
             self.dispatch(EventSource::Member, key, event);
         }
-        let now = self.0.now();
-        for (key, events) in self.0.state().detached_streams.on_slots_moved(now, &moved.slots) {
-            self.0.record_metric(MetricEvent::StreamInterrupted);
+        let now = self.driver.now();
+        for (key, events) in self.driver.state().detached_streams.on_slots_moved(now, &moved.slots) {
+            self.driver.record_metric(MetricEvent::StreamInterrupted);
             for event in events {
                 self.dispatch(EventSource::Member, key.clone(), event);
             }
@@ -56,89 +56,89 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
     /// Makes the sessions of these slots attach to the next owners. All arbiters are notified once all of them have
     /// attached, and all messages that removed members had not accepted were sent again.
     fn attach_sessions(&mut self, version: u64, slots: &HashSet<Slot>, removed: BTreeSet<ClusterMemberId>) {
-        let sessions = self.0.sessions_in(|slot| slots.contains(&slot));
+        let sessions = self.driver.sessions_in(|slot| slots.contains(&slot));
         for serial in &sessions {
-            self.0.send_to_session(*serial, ToSession::Reattach);
+            self.driver.send_to_session(*serial, ToSession::Reattach);
         }
-        self.0.state().attaching.begin(version, sessions, removed);
+        self.driver.state().attaching.begin(version, sessions, removed);
         self.notify_attached();
     }
 
     /// A session of this arbiter has attached to its user's new owner, or has ended.
     pub fn on_session_attached(&mut self, serial: u64) {
-        self.0.state().attaching.on_attached(serial);
+        self.driver.state().attaching.on_attached(serial);
         self.notify_attached();
     }
 
     /// Notifies all arbiters after the attachments were sent, because some of these pass through other arbiters.
     pub(super) fn notify_attached(&mut self) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let arbiter = state.number;
         let arbiters = state.arbiters;
         let table = state.slots.table().version();
-        while let Some(version) = self.0.state().attaching.take_attached() {
+        while let Some(version) = self.driver.state().attaching.take_attached() {
             for to in 0..arbiters {
-                self.0.send_to_arbiter(to, ToArbiter::Attached { arbiter, table, version });
+                self.driver.send_to_arbiter(to, ToArbiter::Attached { arbiter, table, version });
             }
-            self.0.flush();
+            self.driver.flush();
         }
     }
 
     /// The sessions of `arbiter` have attached up to this version. Their messages that pass through this arbiter have
     /// arrived.
     pub(super) fn on_arbiter_attached(&mut self, arbiter: u16, table: u64, version: u64) {
-        self.0.state().handovers.log(arbiter, table, version);
+        self.driver.state().handovers.log(arbiter, table, version);
         self.report_handed_over();
     }
 
     fn report_handed_over(&mut self) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let arbiter = state.number;
         if let Some(version) = state.handovers.take_completed(state.slots.table().version()) {
             // The report must follow the messages that passed through this arbiter.
-            self.0.flush();
-            self.0.report(ArbiterReport::HandedOver { arbiter, version });
+            self.driver.flush();
+            self.driver.report(ArbiterReport::HandedOver { arbiter, version });
         }
     }
 
     /// A member cannot be reached. Sessions of its users end here, so that their clients resume where they can.
     pub(super) fn on_member_unreachable(&mut self, member: ClusterMemberId) {
-        let table = Arc::clone(self.0.state().slots.table());
-        for serial in self.0.sessions_in(|slot| table.owner(slot).member == Some(member)) {
-            self.0.abort_session(serial);
+        let table = Arc::clone(self.driver.state().slots.table());
+        for serial in self.driver.sessions_in(|slot| table.owner(slot).member == Some(member)) {
+            self.driver.abort_session(serial);
         }
     }
 
     /// All members have handed over their sessions of these slots.
     pub(super) fn on_gathered(&mut self, slots: &[Slot]) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let is_first = state.number == 0;
         let gathered: BTreeSet<Slot> =
             slots.iter().copied().filter(|slot| state.slots.is_gathering(*slot)).collect();
-        self.0.notify_entities(|key| {
+        self.driver.notify_entities(|key| {
             gathered.contains(&key.slot()).then_some(ToEntity::Event(EntityEvent::ReattachComplete))
         });
-        for (key, event) in self.0.state().slots.finish_gathering(slots.iter().copied()) {
+        for (key, event) in self.driver.state().slots.finish_gathering(slots.iter().copied()) {
             self.admit(EventSource::Member, key, event);
         }
         if is_first {
-            self.0.preload(gathered);
+            self.driver.preload(gathered);
         }
     }
 
     /// Quiesces slots that are about to move. Each of their entities stops once it has no work in flight.
     pub(super) fn quiesce(&mut self, slots: &[Slot]) {
-        let state = self.0.state();
+        let state = self.driver.state();
         let number = state.number;
         let arbiters = state.arbiters;
         let here = slots.iter().copied().filter(|slot| arbiter_of(*slot, arbiters) == number);
         let mut begun: HashMap<Slot, usize> =
             state.slots.quiesce(here).into_iter().map(|slot| (slot, 0)).collect();
-        self.0.notify_entities(|key| {
+        self.driver.notify_entities(|key| {
             *begun.get_mut(&key.slot())? += 1;
             Some(ToEntity::Retire)
         });
-        let retiring = &mut self.0.state().retiring;
+        let retiring = &mut self.driver.state().retiring;
         for (slot, entities) in begun {
             retiring.begin(slot, entities);
         }
@@ -147,10 +147,10 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
 
     /// Hands over the streams that have no session to the slot's current owner.
     fn hand_over_detached_streams(&mut self, slot: Slot) {
-        let state = self.0.state();
+        let state = self.driver.state();
         for (key, stream) in state.detached_streams.take(slot, state.slots.table()) {
-            self.0.record_metric(MetricEvent::StreamMoved);
-            for event in detached_stream_events(self.0.next_session_key(), stream) {
+            self.driver.record_metric(MetricEvent::StreamMoved);
+            for event in detached_stream_events(self.driver.next_session_key(), stream) {
                 self.admit(EventSource::Member, key.clone(), event);
             }
         }
@@ -163,44 +163,44 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         key: &EntityKey,
         streams: Vec<(Option<SessionKey>, SessionHandover)>,
     ) {
-        self.0.state().retiring.on_entity_stopped(key.slot());
+        self.driver.state().retiring.on_entity_stopped(key.slot());
         self.report_quiesced();
         if streams.is_empty() {
             return;
         }
-        let state = self.0.state();
+        let state = self.driver.state();
         state.detached_streams.retired(key, streams);
         if !state.slots.is_quiescing(key.slot()) {
             self.hand_over_detached_streams(key.slot());
-            self.0.flush();
+            self.driver.flush();
         }
     }
 
     /// Reports slots whose entities have stopped. While effects wait for the lease, no slot counts as quiesced.
     pub(super) fn report_quiesced(&mut self) {
         let mut any = false;
-        while self.0.state().stalled.is_empty()
-            && let Some(slot) = self.0.state().retiring.take_quiesced()
+        while self.driver.state().stalled.is_empty()
+            && let Some(slot) = self.driver.state().retiring.take_quiesced()
         {
             self.finish_broadcasts(slot);
             // The barrier follows the messages of the slot's entities, because some pass through other arbiters.
-            let arbiters = self.0.state().arbiters;
+            let arbiters = self.driver.state().arbiters;
             let barrier = ArbiterBarrier::new(usize::from(arbiters));
             for to in 0..arbiters {
-                self.0.send_to_arbiter(to, ToArbiter::Quiesced(slot, barrier.clone()));
+                self.driver.send_to_arbiter(to, ToArbiter::Quiesced(slot, barrier.clone()));
             }
             any = true;
         }
         if any {
-            self.0.flush();
+            self.driver.flush();
         }
     }
 
     /// All messages of this slot's entities have arrived here, and were sent on.
     pub(super) fn on_quiesced(&mut self, slot: Slot, barrier: &ArbiterBarrier) {
-        self.0.flush();
+        self.driver.flush();
         if barrier.is_last() {
-            self.0.report(ArbiterReport::Quiesced(slot));
+            self.driver.report(ArbiterReport::Quiesced(slot));
         }
     }
 }

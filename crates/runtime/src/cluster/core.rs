@@ -34,27 +34,43 @@ pub(super) type JoinResult = (ClusterMemberId, Arc<RoutingTable>);
 
 /// The state of the cluster's thread.
 pub(super) struct ClusterCore {
+    /// The id of this member, once it has joined.
     pub(super) me: Option<ClusterMemberId>,
+    /// This member's entry in the register.
     pub(super) info: ClusterMemberInfo,
+    /// The cluster's name.
     cluster: Box<str>,
     /// The number that identifies the cluster in the hello frames of links.
     pub(super) cluster_number: u64,
     pub(super) coordinator: SlotCoordinator,
+    /// `None` until this member has joined.
     pub(super) gossip: Option<Gossip>,
+    /// The keys for gossip, until gossip starts and takes them.
     keys: Option<GossipKeys>,
+    /// The UDP socket for gossip.
     socket: Rc<UdpSocket>,
+    /// The links, as the arbiters use them.
     pub(super) links_state: Arc<ClusterLinks>,
+    /// The state that other threads can watch.
     pub(super) published: Arc<ClusterWatches>,
     register: RegisterClient,
+    /// The callers that wait for the register's newest table.
     versions: VersionWaiters,
+    /// Notifies the starting process when this member is in a table.
     joining: Option<oneshot::Sender<JoinResult>>,
+    /// The runtime, once its arbiters have started.
     pub(super) shared: Option<Arc<RuntimeShared>>,
+    /// Commands that wait until the arbiters have started.
     pub(super) waiting: Vec<ArbiterCommand>,
+    /// The newest routing table.
     pub(super) table: Arc<RoutingTable>,
+    /// The other members in that table.
     pub(super) members: BTreeMap<ClusterMemberId, RemoteClusterMember>,
     /// The members that gossip sees alive. The value is false for a suspected one.
     pub(super) alive: BTreeMap<ClusterMemberId, bool>,
+    /// The gained slots that wait for the sessions of other members.
     pub(super) gathering: BTreeSet<Slot>,
+    /// The slots whose entities are stopping, before they move.
     pub(super) quiescing: BTreeSet<Slot>,
     /// The reports of the arbiters.
     pub(super) handovers: HandoverProgress,
@@ -62,10 +78,13 @@ pub(super) struct ClusterCore {
     links: Vec<(ClusterMemberId, Arc<LinkChannel>, LinkTarget)>,
     /// If this member leaves: how long it waits at most for others to receive its last frames.
     leaving: Option<u64>,
+    /// The memory that the buffers of all links share.
     link_budget: LinkBudget,
+    /// True if the published status is outdated.
     pub(super) is_changed: bool,
     /// The number of refused connections, by reason.
     pub(super) refused_connections: BTreeMap<&'static str, u64>,
+    /// For each kind of warning, the time from which it may be logged again.
     warned: BTreeMap<&'static str, u64>,
 }
 
