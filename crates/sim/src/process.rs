@@ -362,15 +362,11 @@ impl SimProcess {
         self.links.install(self.version);
         self.gossip(now, sim, |gossip, now, _| gossip.set_table(&table, now));
         if self.member.is_none() {
-            self.member = Some(SimClusterMember::start(me, &table, sim, self.injected_bugs));
-            // There are no sessions here that would have to attach.
-            for arbiter in 0..sim.plan.arbiters {
-                let report = ArbiterReport::HandedOver { arbiter, version: table.version() };
-                self.report(now, report);
-            }
-        } else {
-            self.notify_arbiters(|| ToArbiter::Table(Arc::clone(&table)), sim);
+            // As in the server, the arbiters start without slots. So those of the first table are gathered too.
+            let empty = Arc::new(RoutingTable::empty());
+            self.member = Some(SimClusterMember::start(me, &empty, sim, self.injected_bugs));
         }
+        self.notify_arbiters(|| ToArbiter::Table(Arc::clone(&table)), sim);
     }
 
     /// Reroutes the messages that a lost member did not receive, with the current table.
