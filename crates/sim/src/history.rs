@@ -95,9 +95,9 @@ impl TrackedMessage {
         is_seen || self.is_handed_over || self.is_evictable || self.is_remote()
     }
 
-    /// True if a full inbox has left the message to the archive, so that no client got it.
+    /// True if a full inbox has left the message or its error to the archive, so that no client got it.
     fn is_evicted(&self) -> bool {
-        self.is_evictable && self.received.is_empty() && !self.is_handed_over
+        self.is_evictable && self.received.is_empty() && self.errors.is_empty() && !self.is_handed_over
     }
 
     fn is_remote(&self) -> bool {
@@ -154,6 +154,11 @@ impl MessageHistory {
     /// From now on, a message that was sent to a silent client does not count as delivered until a client reads it.
     pub(crate) fn check_silent_clients(&mut self) {
         self.checks_silent_clients = true;
+    }
+
+    /// From now on, a backend may serve an account, whose full inbox then evicts errors too (`docs/limits.md`).
+    pub(crate) fn expect_backend(&mut self) {
+        self.inboxes.has_backend = true;
     }
 
     /// Records a violated guarantee. Only the first one counts.
@@ -442,11 +447,16 @@ impl MessageHistory {
                     }
                 }
             }
-            if let Some(to) = &message.to
+            let inbox = if message.is_rejected {
+                message.from.clone()
+            } else {
+                message.to.as_ref().map(Jid::to_bare)
+            };
+            if let Some(account) = inbox
                 && message.is_evicted()
-                && !self.inboxes.has_notice(&EntityKey::User(to.to_bare()))
+                && !self.inboxes.has_notice(&EntityKey::User(account.clone()))
             {
-                violations.push(format!("{id} was evicted from the inbox of {to} without a notice"));
+                violations.push(format!("{id} was evicted from the inbox of {account} without a notice"));
             }
             if message.entries > 0 {
                 violations.push(format!("{id} is still in {} logs", message.entries));

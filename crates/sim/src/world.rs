@@ -158,6 +158,9 @@ impl Simulation {
         // A server that stores no messages guarantees nothing to listeners.
         let has_listeners = (options.has_listeners || options.has_upgrade) && sim.plan.stores_messages;
         sim.listeners = has_listeners.then(Default::default);
+        if has_listeners {
+            sim.history.expect_backend();
+        }
         sim.upgrade = (has_listeners && options.has_upgrade).then(Default::default);
         sim.scripts = options.has_scripts.then(Default::default);
         sim.abandoned_resources = options.has_abandoned_logins.then(Vec::new);

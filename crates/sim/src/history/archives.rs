@@ -85,7 +85,7 @@ impl MessageHistory {
     /// The acknowledged messages that were received or evicted, each with the sender's and the receiver's account.
     fn to_be_archived(&self) -> impl Iterator<Item = (SimMessageId, [String; 2])> {
         let is_due = |message: &TrackedMessage| {
-            let is_stored = !message.received.is_empty() || message.is_evictable;
+            let is_stored = !message.received.is_empty() || message.is_evictable && !message.is_rejected;
             message.is_acknowledged && is_stored && !message.is_unconfirmed
         };
         self.messages.iter().filter(move |(_, message)| is_due(message)).filter_map(|(id, message)| {

@@ -1,7 +1,8 @@
 //! Follows the inbox of each account in the writes on disk, to tell which messages a full inbox may evict.
 //!
 //! An archived message that arrives at a full inbox evicts the oldest archived ones, and only as many as it needs. The
-//! account gets a notice of that. Any other message that leaves an inbox without reaching a client is lost.
+//! account gets a notice of that. If a backend serves the account, archived errors are evicted too. Any other message
+//! that leaves an inbox without reaching a client is lost.
 
 use super::archives::{OPEN_RUNS, TAKEN_RUNS, has_in_header, is_archived_message, runs};
 use crate::context::SimMessageId;
@@ -17,6 +18,7 @@ fn is_notice(entry: &[u8], kind: &str) -> bool {
 #[derive(Debug)]
 struct WaitingEntry {
     is_archived: bool,
+    is_archived_error: bool,
     message: Option<SimMessageId>,
 }
 
@@ -24,6 +26,8 @@ struct WaitingEntry {
 #[derive(Debug)]
 pub(super) struct InboxModel {
     limit: usize,
+    /// True if a webhook gets the messages, so that a backend may serve an account.
+    pub has_backend: bool,
     inboxes: HashMap<EntityKey, BTreeMap<LogId, WaitingEntry>>,
     /// The accounts that have got a notice.
     notified: BTreeSet<EntityKey>,
@@ -31,7 +35,7 @@ pub(super) struct InboxModel {
 
 impl InboxModel {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, inboxes: HashMap::new(), notified: BTreeSet::new() }
+        Self { limit, has_backend: false, inboxes: HashMap::new(), notified: BTreeSet::new() }
     }
 
     pub(super) fn clear(&mut self) {
@@ -52,8 +56,9 @@ impl InboxModel {
         if is_notice(entry, "archived") {
             self.notified.insert(owner.clone());
         } else if has_in_header(entry, " way='in'") || has_in_header(entry, " way='own'") {
-            let waiting =
-                WaitingEntry { is_archived: is_archived_message(entry), message: SimMessageId::find(entry) };
+            let is_archived = is_archived_message(entry);
+            let is_archived_error = !is_archived && has_in_header(entry, " archive='1'");
+            let waiting = WaitingEntry { is_archived, is_archived_error, message: SimMessageId::find(entry) };
             self.inboxes.entry(owner.clone()).or_default().insert(id, waiting);
         }
     }
@@ -86,7 +91,8 @@ impl InboxModel {
         evicted
     }
 
-    /// Removes and returns the oldest archived messages beyond the limit.
+    /// Removes and returns the oldest archived messages beyond the limit. With a backend, it also returns the errors that
+    /// may be evicted in their place.
     pub(super) fn evict_excess(&mut self, owner: &EntityKey) -> Vec<SimMessageId> {
         if self.limit < EVICTING_LIMIT_MIN {
             return Vec::new();
@@ -94,6 +100,11 @@ impl InboxModel {
         let Some(inbox) = self.inboxes.get_mut(owner) else { return Vec::new() };
         let excess = inbox.len().saturating_sub(self.limit);
         let oldest = inbox.extract_if(.., |_, entry| entry.is_archived).take(excess);
-        oldest.filter_map(|(_, entry)| entry.message).collect()
+        let mut evicted: Vec<SimMessageId> = oldest.filter_map(|(_, entry)| entry.message).collect();
+        if self.has_backend && excess > 0 {
+            let older = inbox.values().take_while(|entry| !entry.is_archived);
+            evicted.extend(older.filter(|entry| entry.is_archived_error).filter_map(|entry| entry.message));
+        }
+        evicted
     }
 }

@@ -168,6 +168,21 @@ fn only_the_oldest_archived_messages_of_a_full_inbox_may_be_evicted() {
 }
 
 #[test]
+fn oldest_error_of_a_full_inbox_may_be_evicted_only_for_a_backend() {
+    let owner = EntityKey::User(account(1));
+    for (has_backend, expected) in [(false, &[2][..]), (true, &[2, 1])] {
+        let mut model = InboxModel::new(100);
+        model.has_backend = has_backend;
+        for n in 1..=101 {
+            let kind = if n % 50 == 1 { "error" } else { "chat" };
+            let entry = format!("<entry way='in' archive='1'><message type='{kind}' id='m:0:{n}:'/></entry>");
+            model.restore(&owner, LogId(n), entry.as_bytes());
+        }
+        assert_eq!(Vec::from_iter(model.evict_excess(&owner).into_iter().map(|id| id.n)), expected);
+    }
+}
+
+#[test]
 fn unstored_error_may_only_be_lost_with_its_stream() {
     // The last stream of the sender, when it sent its next acknowledged message, and whether the error is missed.
     for (stream, next_at, is_missed) in [(1, 10, true), (2, 10, false), (2, 60_000, true)] {
