@@ -87,7 +87,7 @@ impl ServiceNode {
             self.items.insert(position, header);
         }
         self.node.recount(self.items.len(), self.items.bytes(), self.items.last_position());
-        self.subscribers.recover(&subscribers, &self.hosts);
+        self.subscribers.recover(&subscribers, tail, &self.hosts);
         self.delivery.recover_history(&seen);
         for row in log {
             let Ok(LogEntry { at, direction: EntryDirection::Out(_), stanza, .. }) = LogEntry::from_row(&row)

@@ -234,6 +234,7 @@ impl ServiceNode {
                 // The owner who has given the subscription may not reach the account.
                 self.drop_subscription(now, &to, effects);
             } else {
+                self.subscribers.record_skipped(&to, id);
                 self.on_bounce(now, &to, &error, effects);
             }
         }
@@ -251,6 +252,7 @@ impl ServiceNode {
     pub(super) fn on_confirm(&mut self, now: Now, confirmation: ForwardConfirmation, effects: &mut Effects) {
         let is_local = matches!(confirmation.target, EntityKey::User(_));
         let target = confirmation.target.clone();
+        let id = confirmation.id;
         self.notify_after_late_report(now, &confirmation, effects);
         if let Some(stanza) = self.delivery.on_confirm(now, confirmation, effects)
             && let Some(to) = stanza.to()
@@ -263,7 +265,7 @@ impl ServiceNode {
             }
             self.subscribers.record_delivery(to, true);
             if is_local && stanza.has_child("body", ns::CLIENT) {
-                self.subscribers.set_gap(to, false, effects);
+                self.subscribers.on_gap_reported(to, id, effects);
             }
         }
         self.remove_rejected(now, effects);

@@ -101,7 +101,7 @@ impl Entity for NodeRelay {
             self.is_unreadable = true;
             return;
         };
-        self.subscribers.recover(subscribers, &self.hosts);
+        self.subscribers.recover(subscribers, LogId::default(), &self.hosts);
         self.delivery.recover_history(seen);
         self.backlog.recover(now, log, backlog);
         self.retransmit(effects);

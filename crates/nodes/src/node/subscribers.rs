@@ -4,7 +4,7 @@
 use super::SUBSCRIBERS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityKey, StoredRecord};
+use stentor_engine::{Effects, EntityKey, LogId, StoredRecord};
 use stentor_entity_core::Hosts;
 use stentor_entity_core::node_model::{PubSubError, address};
 use stentor_entity_core::protocol::InternalElement;
@@ -49,13 +49,24 @@ pub(super) struct NodeSubscription {
     /// The number of notifications that were refused in a row.
     #[serde(skip)]
     refused: u32,
+    /// The last notification that was refused. Only a later one can report that gap. After a load it is the end of the log.
+    #[serde(skip)]
+    last_skipped: LogId,
 }
 
 impl NodeSubscription {
     /// A subscription with these options.
     pub(super) fn new(is_approved: bool, options: Option<&SubmittedForm>) -> Result<Self, PubSubError> {
-        let mut subscription =
-            Self { v: 1, is_approved, delivers: true, has_gap: false, relay: None, key: None, refused: 0 };
+        let mut subscription = Self {
+            v: 1,
+            is_approved,
+            delivers: true,
+            has_gap: false,
+            relay: None,
+            key: None,
+            refused: 0,
+            last_skipped: LogId::default(),
+        };
         if let Some(options) = options {
             subscription.submit(options)?;
         }
@@ -65,7 +76,16 @@ impl NodeSubscription {
     /// A relay's copy of a subscription.
     pub(super) fn from_receiver(update: &RelaySubscriberUpdate, had_gap: bool) -> Self {
         let RelaySubscriberUpdate { is_approved, delivers, has_gap, .. } = *update;
-        Self { v: 1, is_approved, delivers, has_gap: has_gap || had_gap, relay: None, key: None, refused: 0 }
+        Self {
+            v: 1,
+            is_approved,
+            delivers,
+            has_gap: has_gap || had_gap,
+            relay: None,
+            key: None,
+            refused: 0,
+            last_skipped: LogId::default(),
+        }
     }
 
     /// True if the subscriber gets items.
@@ -151,12 +171,12 @@ impl SubscriptionTable {
         Self { can_have_relays: address::relay_address(node, 0).is_some(), ..Self::default() }
     }
 
-    /// Restores the subscriptions from their records.
-    pub(super) fn recover(&mut self, records: &[StoredRecord], hosts: &Hosts) {
+    /// Restores the subscriptions from their records. `tail` is the last notification that may have been refused.
+    pub(super) fn recover(&mut self, records: &[StoredRecord], tail: LogId, hosts: &Hosts) {
         for record in records {
             if let Some((jid, subscription)) = Jid::parse(&record.key).ok().zip(stored::decode(&record.value))
             {
-                self.insert(hosts, &jid, subscription);
+                self.insert(hosts, &jid, NodeSubscription { last_skipped: tail, ..subscription });
             }
         }
     }
@@ -321,6 +341,21 @@ impl SubscriptionTable {
             effects.put(SUBSCRIBERS, jid.as_str(), serde_json::json!(subscription).to_string());
         } else if has_gap && let Some(subscription) = self.relayed.get(jid).cloned() {
             self.queue_relay_change(jid, &NodeSubscription { has_gap, ..subscription }, false);
+        }
+    }
+
+    /// Notes that a subscriber has refused this notification.
+    pub(super) fn record_skipped(&mut self, jid: &Jid, id: LogId) {
+        if let Some(subscription) = self.direct.get_mut(jid) {
+            subscription.last_skipped = subscription.last_skipped.max(id);
+        }
+    }
+
+    /// A subscriber has accepted this notification with the notice of a gap. The gap stays if it has refused a later one,
+    /// whose confirmation came first.
+    pub(super) fn on_gap_reported(&mut self, jid: &Jid, id: LogId, effects: &mut Effects) {
+        if self.direct.get(jid).is_some_and(|subscription| subscription.last_skipped < id) {
+            self.set_gap(jid, false, effects);
         }
     }
 

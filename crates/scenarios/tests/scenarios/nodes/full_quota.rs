@@ -84,3 +84,28 @@ fn last_item_reports_the_gap() {
     let got = subscribes(&mut scenario, FRANCISCO).concat();
     assert!(got.contains(&entry("c")) && got.contains("were skipped"), "{got}");
 }
+
+/// The notification that reports the first gap fills his storage. Its confirmation arrives after the refusal of the next.
+#[test]
+fn late_confirmation_of_a_notice_hides_no_later_gap() {
+    let mut scenario = with_gap("francisco@b.example");
+    logs_in(&mut scenario);
+    scenario.closes(FRANCISCO);
+    scenario.sends(HORATIO, "<message to='francisco@b.example' id='1'><body>Hi</body></message>");
+    scenario.delayed = Some(Vec::new());
+    let item = format!("<publish node='{NODE}'><item id='d'>{}</item></publish>", entry("d"));
+    set(&mut scenario, HAMLET, "", &item);
+    for (node, request) in scenario.delayed.replace(Vec::new()).unwrap() {
+        scenario.dispatch(node, request);
+    }
+    let confirmations = scenario.delayed.take().unwrap();
+    publishes(&mut scenario, HAMLET, "e", "e");
+    for (node, confirmation) in confirmations {
+        scenario.dispatch(node, confirmation);
+    }
+    let stored = logs_in(&mut scenario);
+    assert!(stored.contains(&entry("d")) && !stored.contains(&entry("e")), "{stored}");
+    publishes(&mut scenario, HAMLET, "f", "f");
+    let got = scenario.take(FRANCISCO).concat();
+    assert!(got.contains("were skipped"), "{got}");
+}
