@@ -20,6 +20,9 @@ pub const PROBE_ID_PREFIX: &str = "still-here-";
 pub enum OccupantSignal<'a> {
     /// In a client's presence to the room, and in the room's presence about that client: the occupant session's id.
     Session(u64),
+    /// In place of [`Self::Session`], in the join request of a client that has the room's messages up to `after`. From
+    /// format level 7 on.
+    Rejoin { session_id: u64, after: &'a str },
     /// In the presence that admits a client.
     Welcome(OccupantWelcome<'a>),
     /// In the subject that follows the history. It counts only at the position `after`, and moves the reader to `id`.
@@ -61,8 +64,8 @@ pub struct OccupantWelcome<'a> {
     pub position: &'a str,
     /// True if the history is part of the sequence of messages. An [`OccupantSignal::HistoryEnd`] follows it.
     pub has_history: bool,
-    /// True if the client was in the room already and gets no history. It keeps the position that it has, and so skips
-    /// no message.
+    /// True if the client was in the room already, and its history may begin after the position that it has. It keeps
+    /// that position, and so skips no message.
     pub continues: bool,
     /// The position after which the client may need changes of presence. `None` if the room keeps none.
     pub presence_position: Option<u64>,
@@ -81,7 +84,10 @@ impl<'a> OccupantSignal<'a> {
         let session_id = || number("stay");
         let has = |name| text(name).is_some();
         Some(match element.name {
-            "stay" => Self::Session(session_id()?),
+            "stay" => match text("after") {
+                Some(after) => Self::Rejoin { session_id: session_id()?, after },
+                None => Self::Session(session_id()?),
+            },
             "welcome" => Self::Welcome(OccupantWelcome {
                 session_id: session_id()?,
                 position: text("id")?,
@@ -113,6 +119,14 @@ impl<'a> OccupantSignal<'a> {
         })
     }
 
+    /// The id of the occupant session with which an account has tagged a client's presence.
+    pub fn session_id_in(presence: &'a Stanza) -> Option<u64> {
+        match Self::parse(presence)? {
+            Self::Session(session_id) | Self::Rejoin { session_id, .. } => Some(session_id),
+            _ => None,
+        }
+    }
+
     /// A fast path for the signal that each occupant reads for each message, in the form that [`Self::add_to`] writes.
     fn parse_live_message(element: &'a str) -> Option<Self> {
         let values = element.strip_prefix("<said xmlns='")?.get(NS.len()..)?.strip_prefix("' after='")?;
@@ -126,6 +140,9 @@ impl<'a> OccupantSignal<'a> {
         let text = |text: &str| Some(text.to_owned());
         let element = match self {
             Self::Session(session_id) => element("stay", [("stay", number(session_id))]),
+            Self::Rejoin { session_id, after } => {
+                element("stay", [("stay", number(session_id)), ("after", text(after))])
+            }
             Self::Welcome(OccupantWelcome {
                 session_id,
                 position,

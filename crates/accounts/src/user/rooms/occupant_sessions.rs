@@ -8,7 +8,7 @@ use crate::user::load::epoch_of;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
-use stentor_engine::{Effects, EntityKey, Now, OccupantSession};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now, OccupantSession};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::xep_0045_status as status;
 use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaKind, ns};
@@ -81,12 +81,20 @@ impl User {
         self.add_session_id(index, room, request);
     }
 
-    /// Tags presence to a room with the id of the client's occupant session, if it has one.
+    /// Tags presence to a room with the id of the client's occupant session, if it has one. A join request also gets the
+    /// client's position, by which the room sees whether its history would skip messages.
     fn add_session_id(&self, index: usize, room: &str, presence: &mut Stanza) {
-        if let Some(session) = self.resources.get(index).and_then(|resource| resource.occupant_session(room))
-        {
-            OccupantSignal::Session(session.id).add_to(presence);
-        }
+        let Some(session) = self.resources.get(index).and_then(|resource| resource.occupant_session(room))
+        else {
+            return;
+        };
+        let signal = match session.last {
+            Some(after) if presence.has_child("x", ns::MUC) && self.hosts.level >= FormatLevel::NEWEST => {
+                OccupantSignal::Rejoin { session_id: session.id, after }
+            }
+            _ => OccupantSignal::Session(session.id),
+        };
+        signal.add_to(presence);
     }
 
     /// The client at `index` becomes unavailable, and so leaves all its rooms. The caller tells its session.

@@ -142,7 +142,7 @@ impl Room {
     pub(super) fn reject_join(&self, stanza: &Stanza, error: StanzaError, effects: &mut Effects) {
         if let Some(mut reply) = stanza.error_reply(error) {
             reply.push(&ElementBuilder::new("x", ns::MUC).build());
-            if let Some(OccupantSignal::Session(session_id)) = OccupantSignal::parse(stanza) {
+            if let Some(session_id) = OccupantSignal::session_id_in(stanza) {
                 let retained = stanza.from().and_then(|from| self.occupants.session_of(&from.to_full()?));
                 OccupantSignal::Rejection { session_id, retained: retained.map(|retained| retained.id) }
                     .add_to(&mut reply);
@@ -203,7 +203,7 @@ impl Room {
                     id: request.id(),
                     joining_client: Some(&client),
                     history_after: Some(history.after),
-                    continues: history.is_empty(),
+                    continues: self.may_skip_messages(&history, &request),
                     ..PresenceDetails::default()
                 };
                 self.send_self_presence_to(

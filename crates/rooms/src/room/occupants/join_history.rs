@@ -18,12 +18,6 @@ pub(super) struct JoinHistory {
     pub after: LogId,
 }
 
-impl JoinHistory {
-    pub(super) fn is_empty(&self) -> bool {
-        self.messages.is_empty()
-    }
-}
-
 impl Room {
     /// Selects the history that a join request asks for.
     pub(super) fn select_history(&self, now: Now, client: &FullJid, request: &Stanza) -> JoinHistory {
@@ -39,6 +33,15 @@ impl Room {
         let messages = self.history.select(wanted, self.config.history_max, &self.jid);
         let after = messages.first().map_or(self.last_message, |(id, _)| LogId(id.0.saturating_sub(1)));
         JoinHistory { messages, after }
+    }
+
+    /// True if an occupant that repeats its join may lack messages from before this history.
+    pub(super) fn may_skip_messages(&self, history: &JoinHistory, request: &Stanza) -> bool {
+        let position = match OccupantSignal::parse(request) {
+            Some(OccupantSignal::Rejoin { after, .. }) => self.position_of(after),
+            _ => None,
+        };
+        history.messages.is_empty() || position.is_some_and(|position| position < history.after)
     }
 
     /// Shows a client the history and the subject. Live messages follow.

@@ -33,7 +33,7 @@ pub(crate) struct PresenceDetails<'a> {
     pub joining_client: Option<&'a FullJid>,
     /// The position before the history that this client gets, if its account tracks the history.
     pub history_after: Option<LogId>,
-    /// True if this client was in the room already, and gets no history.
+    /// True if this client was in the room already, and is to keep its position.
     pub continues: bool,
 }
 

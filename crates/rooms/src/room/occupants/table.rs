@@ -51,10 +51,7 @@ pub(crate) struct OccupantSession {
 impl OccupantSession {
     /// The occupant session that a client's presence names, beginning after the message `start`.
     pub(crate) fn from_presence(presence: &Stanza, start: LogId) -> Self {
-        Self {
-            id: if let Some(OccupantSignal::Session(id)) = OccupantSignal::parse(presence) { id } else { 0 },
-            start,
-        }
+        Self { id: OccupantSignal::session_id_in(presence).unwrap_or(0), start }
     }
 
     /// Adds the session id to a presence for its client, if the client's account knows it.

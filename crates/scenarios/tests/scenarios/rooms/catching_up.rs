@@ -228,6 +228,21 @@ fn repeated_join_skips_no_message() {
     }
 }
 
+#[test]
+fn repeated_join_skips_no_message_that_is_older_than_its_history() {
+    let last_message = "<history maxstanzas='1'/></x></presence>";
+    for (missed, expected) in [(&[][..], &["1", "5"][..]), (&["2", "3", "4"], &["2", "3", "4", "5"])] {
+        let mut scenario = new_scenario();
+        for body in missed {
+            sends_undelivered(&mut scenario, body);
+        }
+        scenario.sends(B, &join("bob").replace("/></presence>", &format!(">{last_message}")));
+        scenario.advance_time(5);
+        scenario.sends(A, &super::says("5"));
+        assert_eq!(texts(&mut scenario, B), expected);
+    }
+}
+
 fn bob_leaves(scenario: &mut Scenario) {
     scenario.sends(B, &format!("<presence to='{R}/bob' type='unavailable'/>"));
     scenario.clear();
