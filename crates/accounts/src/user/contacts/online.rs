@@ -186,6 +186,7 @@ impl User {
                     let directed: BTreeSet<Jid> =
                         visibility.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
                     self.watch_lost(now, &jid, &directed, effects);
+                    self.await_leaves_of_lost(&jid, &directed);
                     let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     self.send_unavailable(
                         now,

@@ -9,6 +9,7 @@ use crate::user::received::FilterStep;
 use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
+use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::notification_filter::is_room_history;
@@ -48,6 +49,16 @@ impl User {
         let ticks = 2 + self.jid.as_str().bytes().map(usize::from).sum::<usize>() % JITTER_TICKS;
         for resource in &self.resources {
             schedule_checks(&mut self.rooms.sync_requests, resource, ticks as u8, was_previous_owner);
+        }
+    }
+
+    /// A client was lost with its member, and its leave is sent to these addresses. It is retried for rooms of this server,
+    /// whose presence may still be in flight when the client logs in again.
+    pub(crate) fn await_leaves_of_lost(&mut self, client: &FullJid, directed: &BTreeSet<Jid>) {
+        for to in directed {
+            if self.hosts.is_clustered && self.is_room(to) {
+                self.rooms.sync_requests.expect_outdated_presence(client, to.bare());
+            }
         }
     }
 

@@ -34,7 +34,7 @@ impl Resource {
 
 impl User {
     /// True for a room of this server, and for an address in it.
-    fn is_room(&self, address: &Jid) -> bool {
+    pub(super) fn is_room(&self, address: &Jid) -> bool {
         address.local().is_some() && self.hosts.is_room_service(address.domain())
     }
 
@@ -162,6 +162,7 @@ impl User {
             }
             OccupantAction::End => self.end_occupant_session(now, index, room, effects),
             OccupantAction::RetryJoin(mut request) => {
+                requests.expect_outdated_presence(client, room);
                 self.join_room(now, index, &mut request, effects);
                 self.relay_or_reject(index, request, effects);
             }

@@ -50,6 +50,10 @@ impl RoomSyncRequests {
         self.0.requests.iter().position(|request| *request.room == *room && request.client.as_str() == client)
     }
 
+    fn get(&self, client: &FullJid, room: &str) -> Option<&RoomSyncRequest> {
+        self.0.requests.get(self.find(client.as_str(), room)?)
+    }
+
     /// The pending request for this client and room. A new one is sent after `ticks`.
     fn get_or_insert(&mut self, client: &FullJid, room: &str, ticks: u8) -> Option<&mut RoomSyncRequest> {
         let index = self.find(client.as_str(), room).unwrap_or(self.0.requests.len());
@@ -87,8 +91,7 @@ impl RoomSyncRequests {
 
     /// True if a join, a leave or a sync request is to be retried after this error.
     pub(super) fn allows_retry(&self, client: &FullJid, room: &str, error: &Stanza) -> bool {
-        let has_attempts = match self.find(client.as_str(), room).and_then(|index| self.0.requests.get(index))
-        {
+        let has_attempts = match self.get(client, room) {
             Some(request) => request.load_failures < LOAD_FAILURES_MAX,
             None => self.0.requests.len() < REQUESTS_MAX,
         };
@@ -104,17 +107,29 @@ impl RoomSyncRequests {
         }
     }
 
-    /// The room has admitted the client. A sync request follows if the history is not received.
+    /// The client may get presence that was meant for an earlier occupant session, and lack the changes that followed it.
+    /// So the next session asks for the recent changes, unless the room confirms the end of the earlier one first.
+    pub(super) fn expect_outdated_presence(&mut self, client: &FullJid, room: &str) {
+        if let Some(request) = self.get_or_insert(client, room, RETRY_TICKS_INITIAL) {
+            request.wants_changes = true;
+        }
+    }
+
+    /// The room has admitted the client. A sync request follows if the history is not received, or if the client needs
+    /// the recent changes of presence.
     pub(super) fn on_admitted(&mut self, client: &FullJid, room: &str, awaits_history: bool) {
+        let wants_changes = self.get(client, room).is_some_and(|request| request.wants_changes);
         self.forget(client.as_str(), room);
-        if awaits_history {
+        if wants_changes {
+            self.schedule_check(client, room, 1, true);
+        } else if awaits_history {
             self.await_response(client, room);
         }
     }
 
     /// The client has got the whole response to its join request. Nothing is requested, unless it has missed more.
     pub(super) fn on_joined(&mut self, client: &FullJid, room: &str) {
-        let request = self.find(client.as_str(), room).and_then(|index| self.0.requests.get(index));
+        let request = self.get(client, room);
         if request.is_some_and(|request| !request.is_outdated) {
             self.forget(client.as_str(), room);
         }

@@ -1,7 +1,7 @@
 //! The start and the end of an occupant session, when they follow each other quickly or get lost.
 
 use super::catching_up::account_is_lost;
-use super::{A, B, R, configures, join, said, says};
+use super::{A, B, C, R, configures, join, said, says};
 use stentor_engine::{EntityEvent, EntityKey};
 use stentor_scenarios::{Scenario, bare, key};
 use stentor_xmpp::{Stanza, StanzaCondition};
@@ -83,10 +83,9 @@ fn rejected_join_is_retried_with_the_whole_list() {
     scenario.sends(A, &says("1"));
     scenario.assert_received(B, &[]);
     scenario.advance_time(2);
-    scenario.assert_received(
-        B,
-        &["<presence …/ann'>…", "<presence …code='110'…", &said(B, "ann", "1"), "…<subject/>…"],
-    );
+    let [ann, bob] = ["<presence …/ann'>…", "<presence …code='110'…"];
+    // The recent changes of presence follow a retry.
+    scenario.assert_received(B, &[ann, bob, &said(B, "ann", "1"), "…<subject/>…", ann, bob]);
 }
 
 #[test]
@@ -187,4 +186,74 @@ fn read_markers_do_not_count_towards_history() {
         assert_eq!((got.matches("<body>").count(), got.matches("<displayed").count()), (10, 0), "{got}");
         scenario.room_dies(R);
     }
+}
+
+/// Runs this while no stanza reaches Bob's account. Returns the stanzas that it has missed.
+fn missed_by_bob(scenario: &mut Scenario, run: impl FnOnce(&mut Scenario)) -> Vec<Stanza> {
+    scenario.cut_off = Some((key(B), Vec::new()));
+    run(scenario);
+    scenario.cut_off.take().unwrap().1
+}
+
+fn carol_leaves(scenario: &mut Scenario) {
+    scenario.sends(C, &format!("<presence type='unavailable' to='{R}/carol'/>"));
+}
+
+/// Bob has joined, and the last presence that he has of Carol says that she has left.
+fn assert_bob_sees_no_carol(scenario: &mut Scenario) {
+    scenario.advance_time(10);
+    let got = scenario.take(B);
+    assert!(got.concat().contains("<subject/>") && !has_left(&got), "{got:#?}");
+    let last = got.iter().rfind(|got| got.contains("/carol'"));
+    assert!(last.is_some_and(|last| last.contains("type='unavailable'")), "{got:#?}");
+}
+
+/// Carol's presence for his old stream is slow, and her leave is lost with his member.
+#[test]
+fn login_during_a_takeover_keeps_no_occupant_who_has_left() {
+    let mut scenario = new_scenario();
+    scenario.come_online(&[C]);
+    let slow = missed_by_bob(&mut scenario, |scenario| scenario.sends(C, &join("carol")));
+    missed_by_bob(&mut scenario, carol_leaves);
+    scenario.vanishes(B);
+    scenario.moves("bob@b.example");
+    missed_by_bob(&mut scenario, |scenario| scenario.gathered("bob@b.example"));
+    scenario.connects(B);
+    scenario.clear();
+    let request = sends_undelivered(&mut scenario, &[join("bob")]).remove(0);
+    for stanza in slow {
+        scenario.dispatch(key(B), EntityEvent::Relay(stanza));
+    }
+    scenario.dispatch(EntityKey::Room(bare(R)), EntityEvent::Relay(request));
+    assert_bob_sees_no_carol(&mut scenario);
+}
+
+/// Only the list of the first response arrives. Carol leaves before the second.
+#[test]
+fn retried_join_keeps_no_occupant_who_has_left() {
+    let mut scenario = new_scenario();
+    scenario.come_online(&[C]);
+    scenario.sends(C, &join("carol"));
+    scenario.sends(B, &leave());
+    scenario.advance_time(12);
+    scenario.clear();
+    let response = missed_by_bob(&mut scenario, |scenario| scenario.sends(B, &join("bob")));
+    for stanza in response.into_iter().take(2) {
+        scenario.dispatch(key(B), EntityEvent::Relay(stanza));
+    }
+    missed_by_bob(&mut scenario, carol_leaves);
+    assert_bob_sees_no_carol(&mut scenario);
+}
+
+#[test]
+fn refusal_of_one_nickname_does_not_end_the_join_with_another() {
+    let mut scenario = new_scenario();
+    scenario.sends(B, &leave());
+    scenario.advance_time(12);
+    scenario.clear();
+    scenario.sends_together(B, &[join("ann"), join("bob")]);
+    scenario.advance_time(5);
+    scenario.sends(A, &says("1"));
+    let got = scenario.take(B).concat();
+    assert!(got.contains("<conflict") && got.contains("code='110'") && got.contains("<body>1<"), "{got}");
 }
