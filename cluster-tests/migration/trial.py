@@ -156,8 +156,8 @@ def prosody_archive(folder, count):
 
 
 def compressed_archives(create, count):
-    """A database of ejabberd with so many messages, 250 for each account."""
-    accounts = -(-count // 250)
+    """A database of ejabberd with so many messages, 1,000 for each account."""
+    accounts = -(-count // 1_000)
     url = create(postgresql, "pg.new.sql", f"compressed_{count}")
     subprocess.run(["psql", "-q", "--set=ON_ERROR_STOP=1", url, "-c", f"""
         INSERT INTO users (username, server_host, password)
@@ -184,9 +184,9 @@ def measure(folder, source, count):
     return peak
 
 
-def memory(folder, part, make_source):
+def memory(folder, part, make_source, default_sizes):
     name, _, sizes = part.partition("=")
-    counts = map(int, (sizes or "20000,100000").split(","))
+    counts = map(int, (sizes or default_sizes).split(","))
     small, large = (measure(folder / f"{name}-{count}", make_source(count), count) for count in counts)
     # The caches of the temporary file fill up to this.
     assert large < small + 20 * 1024, f"{small} KiB, and then {large} KiB"
@@ -222,9 +222,10 @@ def main():
                     elif part.startswith("to-"):
                         leave(folder, part.removeprefix("to-"))
                     elif part.startswith("compressed-memory"):
-                        memory(folder, part, functools.partial(compressed_archives, create))
+                        # Each of the command's threads has a heap of its own, which grows during its first accounts.
+                        memory(folder, part, functools.partial(compressed_archives, create), "1000000,3000000")
                     else:
-                        memory(folder, part, functools.partial(prosody_archive, folder))
+                        memory(folder, part, functools.partial(prosody_archive, folder), "20000,100000")
                     print(f"passed: {part}", flush=True)
                 except Exception:
                     failed += 1
