@@ -99,6 +99,11 @@ impl PresenceChecker {
         self.unsubscribed.extend([(one, other), (other, one)]);
     }
 
+    /// The accounts that have lost a subscription to or from this one at some time.
+    pub(crate) fn former_contacts(&self, account: u64) -> impl Iterator<Item = u64> {
+        self.unsubscribed.range((account, 0)..=(account, u64::MAX)).map(|(_, other)| *other)
+    }
+
     /// The owner of these accounts counts streams as lost that may still be resumed.
     pub(crate) fn on_partition(&mut self, is_concerned: impl Fn(u64) -> bool) {
         for current in self.current.values_mut() {

@@ -413,7 +413,13 @@ impl Simulation {
                 })
             };
             let expected: BTreeSet<&str> = expected.into_iter().filter(is_checked).collect();
-            let seen: BTreeSet<&str> = watcher.view().filter(is_checked).collect();
+            let mut seen: BTreeSet<&str> = watcher.view().filter(is_checked).collect();
+            if may_be_lost {
+                // The end of a resource may be among that presence, even if the two have become contacts again.
+                for former in self.sim.presence.former_contacts(watcher.account()).map(account) {
+                    seen.retain(|jid| expected.contains(jid) || !jid.starts_with(former.as_str()));
+                }
+            }
             let is_right = if may_see_gone { seen.is_superset(&expected) } else { seen == expected };
             if !is_right {
                 let more: Vec<_> = seen.difference(&expected).collect();
