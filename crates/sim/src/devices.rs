@@ -155,6 +155,22 @@ impl DeviceChecker {
         Ok(())
     }
 
+    /// A notification was settled by a stream without management, so its client may never read it, or its notice of a gap.
+    pub(crate) fn on_handed_over(
+        &mut self,
+        client: usize,
+        id: SimMessageId,
+        position: u64,
+        reports_gap: bool,
+    ) {
+        if let Some(item) = self.items.get_mut(&id) {
+            item.awaited.retain(|other| *other != client);
+        }
+        if reports_gap && let Some(subscriber) = self.subscribers.get_mut(&client) {
+            subscriber.gap_reported_at = subscriber.gap_reported_at.max(position);
+        }
+    }
+
     /// A client gets the copy of a message that its account has sent.
     ///
     /// # Errors

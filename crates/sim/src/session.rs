@@ -202,7 +202,7 @@ impl SimSession {
             if let ToSession::Outbound { stanza, .. } = &message
                 && !self.was_managed
             {
-                sim.history.handed_over(stanza);
+                sim.record_handed_over(self.client, stanza);
             }
             return;
         }
@@ -227,7 +227,7 @@ impl SimSession {
                 };
                 attached.on_sent(&stanza, entry, waiting, sim.time().unix);
                 if !attached.is_managed() {
-                    sim.history.handed_over(&stanza);
+                    sim.record_handed_over(self.client, &stanza);
                 }
                 self.outbound += 1;
                 self.write(FromServer::Stanza(stanza, self.outbound), sim);

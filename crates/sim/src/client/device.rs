@@ -36,7 +36,26 @@ fn item(text: &str) -> Option<SimMessageId> {
     Some(SimMessageId { client: client.parse().ok()?, n: n.parse().ok()? })
 }
 
+/// The item in a notification.
+fn notified_item(stanza: &str) -> Option<SimMessageId> {
+    let (_, rest) = stanza.split_once("<item id='")?;
+    item(rest.split('\'').next()?)
+}
+
 impl SimContext {
+    /// A stanza was sent to a client's stream without management. If its login is abandoned, the account keeps a
+    /// notification only up to half of its quota (`docs/protocol.md`).
+    pub(crate) fn record_handed_over(&mut self, client: usize, stanza: &[u8]) {
+        self.history.handed_over(stanza);
+        if self.abandoned_resources.is_none() || self.plan.has_room_in_inboxes() {
+            return;
+        }
+        let text = String::from_utf8_lossy(stanza);
+        if let Some((devices, id)) = self.devices.as_mut().zip(notified_item(&text)) {
+            devices.on_handed_over(client, id, self.history.position_in_node(id), text.contains("<body>"));
+        }
+    }
+
     /// An entity has sent this stanza, which may be the node's last item. Only that has a delay of the service.
     pub(crate) fn record_last_item(&mut self, stanza: &Stanza) {
         let Some(devices) = &mut self.devices else { return };
@@ -44,10 +63,7 @@ impl SimContext {
         if !stanza.children().any(|child| child.is("delay", ns::DELAY) && is_of_service(child.bytes)) {
             return;
         }
-        let bytes = stanza.to_bytes();
-        let text = String::from_utf8_lossy(&bytes);
-        let Some((_, rest)) = text.split_once("<item id='") else { return };
-        let Some(id) = rest.split('\'').next().and_then(item) else { return };
+        let Some(id) = notified_item(&String::from_utf8_lossy(&stanza.to_bytes())) else { return };
         devices.last_items.insert((stanza.id().unwrap_or_default().to_owned(), id));
     }
 }
