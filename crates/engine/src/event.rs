@@ -32,9 +32,12 @@ pub enum EntityEvent {
     Command(RequestId, EntityCommand),
     /// The first event of an entity that replaces a lost one.
     TakenOver(TakeoverState),
-    /// To an entity that was loaded while its slot waited for sessions: every member has asked its sessions to
-    /// attach.
-    ReattachComplete,
+    /// To an entity that was loaded while its slot waited for sessions: the wait is over. A user that is loaded shortly
+    /// after a wait that has missed members gets it too.
+    ReattachComplete {
+        /// True if a member has not asked its sessions to attach in time. They may still do so.
+        has_missed_members: bool,
+    },
     /// A member was lost, with all sessions that it had accepted.
     MemberLost {
         /// Its id.
@@ -59,7 +62,7 @@ impl EntityEvent {
             | Self::KeysDerived(..)
             | Self::Timer(_)
             | Self::TakenOver(_)
-            | Self::ReattachComplete
+            | Self::ReattachComplete { .. }
             | Self::MemberLost { .. } => false,
         }
     }

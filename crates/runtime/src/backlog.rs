@@ -122,7 +122,7 @@ mod tests {
             record_write_started(&set(1));
         }
         assert!(!is_behind());
-        let event = BacklogGuard::from_event(&EntityEvent::ReattachComplete);
+        let event = BacklogGuard::from_event(&EntityEvent::ReattachComplete { has_missed_members: false });
         assert!(is_behind());
         drop(event);
         assert!(!is_behind());

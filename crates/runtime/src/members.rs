@@ -36,8 +36,8 @@ impl RuntimeShared {
     }
 
     /// All members have handed over their sessions of these slots, which this member owns.
-    pub fn on_gathered(&self, slots: &Arc<[Slot]>) {
-        self.post_all(|| ToArbiter::Gathered(Arc::clone(slots)));
+    pub fn on_gathered(&self, slots: &Arc<[Slot]>, has_missed_members: bool) {
+        self.post_all(|| ToArbiter::Gathered { slots: Arc::clone(slots), has_missed_members });
     }
 
     /// These slots are about to move to another member. Each is reported once it is quiet.

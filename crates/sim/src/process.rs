@@ -313,11 +313,15 @@ impl SimProcess {
                     self.notify_arbiters(|| ToArbiter::Unreachable(member), sim);
                 }
                 CoordinatorAction::Gathered { slots, missed } => {
-                    if !missed.is_empty() {
+                    let has_missed_members = !missed.is_empty();
+                    if has_missed_members {
                         sim.on_partition(&slots);
                     }
                     let slots: Arc<[Slot]> = slots.into();
-                    self.notify_arbiters(|| ToArbiter::Gathered(Arc::clone(&slots)), sim);
+                    self.notify_arbiters(
+                        || ToArbiter::Gathered { slots: Arc::clone(&slots), has_missed_members },
+                        sim,
+                    );
                 }
                 CoordinatorAction::Quiesce(slots) => {
                     let slots: Arc<[Slot]> = slots.into();

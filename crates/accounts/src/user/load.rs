@@ -296,7 +296,7 @@ impl User {
             | EntityEvent::KeysDerived(..)
             | EntityEvent::Peer(_)
             | EntityEvent::TakenOver(_)
-            | EntityEvent::ReattachComplete
+            | EntityEvent::ReattachComplete { .. }
             | EntityEvent::MemberLost { .. } => {}
         }
     }

@@ -402,7 +402,7 @@ impl User {
                 self.recheck_occupant_sessions(was_previous_owner);
                 self.on_member_lost(now, member, was_previous_owner, effects);
             }
-            EntityEvent::TakenOver(_) | EntityEvent::ReattachComplete | EntityEvent::Peer(_) => {}
+            EntityEvent::TakenOver(_) | EntityEvent::ReattachComplete { .. } | EntityEvent::Peer(_) => {}
         }
     }
 }

@@ -187,7 +187,12 @@ pub enum ToArbiter {
         version: u64,
     },
     /// All members have handed over their sessions of these slots.
-    Gathered(Arc<[Slot]>),
+    Gathered {
+        /// The slots.
+        slots: Arc<[Slot]>,
+        /// True if the wait for a member has timed out instead.
+        has_missed_members: bool,
+    },
     /// These slots are about to move to another member.
     Quiesce(Arc<[Slot]>),
     /// The entities of this slot have ended. No message of theirs follows.

@@ -26,7 +26,7 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
             ToArbiter::Attached { arbiter, table, version } => {
                 self.on_arbiter_attached(arbiter, table, version)
             }
-            ToArbiter::Gathered(slots) => self.on_gathered(&slots),
+            ToArbiter::Gathered { slots, has_missed_members } => self.on_gathered(&slots, has_missed_members),
             ToArbiter::Quiesce(slots) => self.quiesce(&slots),
             ToArbiter::Quiesced(slot, barrier) => self.on_quiesced(slot, &barrier),
             ToArbiter::MemberRemoved(member, barrier) => self.on_member_removed(member, &barrier),
@@ -134,6 +134,14 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         self.driver.load(key, epoch);
         if let Some(lost) = self.driver.state().slots.taken_over(key.slot()) {
             self.deliver_own(key, epoch, EntityEvent::TakenOver(lost));
+        }
+        let now = self.driver.now();
+        let state = self.driver.state();
+        if now < state.late_sessions_until
+            && matches!(key, EntityKey::User(_))
+            && !state.slots.is_gathering(key.slot())
+        {
+            self.deliver_own(key, epoch, EntityEvent::ReattachComplete { has_missed_members: true });
         }
     }
 

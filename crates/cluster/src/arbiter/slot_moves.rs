@@ -7,6 +7,7 @@ use crate::detached_streams::detached_stream_events;
 use crate::wire::EventSource;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 use stentor_engine::{
     ClusterMemberId, CommandReply, EntityEvent, EntityKey, RoutingTable, SessionHandover, SessionKey, Slot,
     ToSession,
@@ -109,14 +110,20 @@ impl<D: ArbiterDriver> Arbiter<'_, D> {
         }
     }
 
-    /// All members have handed over their sessions of these slots.
-    pub(super) fn on_gathered(&mut self, slots: &[Slot]) {
+    /// All members have handed over their sessions of these slots, or the wait for some has timed out.
+    pub(super) fn on_gathered(&mut self, slots: &[Slot], has_missed_members: bool) {
+        let now = self.driver.now();
         let state = self.driver.state();
+        if has_missed_members {
+            state.late_sessions_until = now + TAKEOVER_ATTACH_TIMEOUT;
+        }
         let is_first = state.number == 0;
         let gathered: BTreeSet<Slot> =
             slots.iter().copied().filter(|slot| state.slots.is_gathering(*slot)).collect();
         self.driver.notify_entities(|key| {
-            gathered.contains(&key.slot()).then_some(ToEntity::Event(EntityEvent::ReattachComplete))
+            gathered
+                .contains(&key.slot())
+                .then_some(ToEntity::Event(EntityEvent::ReattachComplete { has_missed_members }))
         });
         for (key, event) in self.driver.state().slots.finish_gathering(slots.iter().copied()) {
             self.admit(EventSource::Member, key, event);

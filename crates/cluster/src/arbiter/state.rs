@@ -20,6 +20,8 @@ pub struct ArbiterState {
     pub(super) detached_streams: DetachedStreams,
     /// True if the timer is set that removes the records of old sessions.
     pub(super) is_expiry_scheduled: bool,
+    /// Until when sessions of a member that a takeover has missed may still attach, in ms.
+    pub(super) late_sessions_until: u64,
     pub(super) stalled: StalledEffects,
     pub(super) broadcasts: BroadcastQueues,
     /// Events that wait for a newer table, also those from other arbiters.
@@ -39,6 +41,7 @@ impl ArbiterState {
             retiring: RetiringSlots::default(),
             detached_streams: DetachedStreams::default(),
             is_expiry_scheduled: false,
+            late_sessions_until: 0,
             stalled: StalledEffects::default(),
             broadcasts: BroadcastQueues::default(),
             returned: ReturnedEvents::default(),

@@ -260,7 +260,7 @@ pub(crate) fn rejection_for(
         | EntityEvent::Peer(_)
         | EntityEvent::Timer(_)
         | EntityEvent::TakenOver(_)
-        | EntityEvent::ReattachComplete
+        | EntityEvent::ReattachComplete { .. }
         | EntityEvent::MemberLost { .. } => None,
     }
 }

@@ -37,7 +37,7 @@ impl Entity for ScriptedEntity {
                 return;
             }
             // After a reload, the entity uses the same tokens again, from 1.
-            EntityEvent::ReattachComplete => {
+            EntityEvent::ReattachComplete { .. } => {
                 effects.query(1, vec![StoreQuery::Tail]);
                 return;
             }
@@ -169,7 +169,11 @@ fn reloaded_entity_ignores_query_results_of_its_predecessor() {
         shell.reload(&(), &mut outputs);
         shell.on_loaded(Now::default(), vec![], &mut outputs);
         outputs.clear();
-        shell.handle(Now::default(), EntityEvent::ReattachComplete, &mut outputs);
+        shell.handle(
+            Now::default(),
+            EntityEvent::ReattachComplete { has_missed_members: false },
+            &mut outputs,
+        );
         assert!(!shell.is_drained());
         query_numbers.extend(outputs.iter().filter_map(|output| match output {
             ShellOutput::Send(OutgoingEffect::Query(number, _)) => Some(*number),

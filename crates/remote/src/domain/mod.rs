@@ -181,7 +181,7 @@ impl Entity for RemoteDomain {
             | EntityEvent::Rows(..)
             | EntityEvent::KeysDerived(..)
             | EntityEvent::TakenOver(_)
-            | EntityEvent::ReattachComplete => {}
+            | EntityEvent::ReattachComplete { .. } => {}
         }
         self.poll(now, is_timer, effects);
     }

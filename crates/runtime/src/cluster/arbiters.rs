@@ -9,7 +9,7 @@ use stentor_engine::{ClusterMemberId, RoutingTable, Slot};
 /// A command to all arbiters. It is queued until they have started.
 pub(super) enum ArbiterCommand {
     Install(Arc<RoutingTable>),
-    Gathered(Vec<Slot>),
+    Gathered { slots: Vec<Slot>, has_missed_members: bool },
     Quiesce(Vec<Slot>),
     LeaseRenewed,
     Rerouted(ClusterMemberId, Vec<ToClusterMember>),
@@ -39,7 +39,9 @@ impl ClusterCore {
                 shared.install_table(&table);
                 self.links_state.set_version(table.version());
             }
-            ArbiterCommand::Gathered(slots) => shared.on_gathered(&slots.into()),
+            ArbiterCommand::Gathered { slots, has_missed_members } => {
+                shared.on_gathered(&slots.into(), has_missed_members)
+            }
             ArbiterCommand::Quiesce(slots) => shared.quiesce(&slots.into()),
             ArbiterCommand::LeaseRenewed => shared.on_lease_renewed(),
             ArbiterCommand::Rerouted(member, items) => shared.dispatch_from_member(member, items),

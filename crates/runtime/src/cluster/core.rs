@@ -270,7 +270,7 @@ impl ClusterCore {
                     );
                 }
                 self.gathering.retain(|slot| !slots.contains(slot));
-                self.send_command(ArbiterCommand::Gathered(slots));
+                self.send_command(ArbiterCommand::Gathered { slots, has_missed_members: !missed.is_empty() });
             }
             CoordinatorAction::Quiesce(slots) => {
                 self.quiescing.extend(slots.iter().copied());

@@ -137,7 +137,12 @@ impl Scenario {
 
     /// Every member has reported that its sessions have attached.
     pub fn gathered(&mut self, jid: &str) {
-        self.dispatch(key(jid), EntityEvent::ReattachComplete);
+        self.dispatch(key(jid), EntityEvent::ReattachComplete { has_missed_members: false });
+    }
+
+    /// The new owner stops waiting for a member that it cannot reach.
+    pub fn gathered_without_a_member(&mut self, jid: &str) {
+        self.dispatch(key(jid), EntityEvent::ReattachComplete { has_missed_members: true });
     }
 
     /// The server stops normally and starts again. Its connections are lost.

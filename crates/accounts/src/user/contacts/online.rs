@@ -30,6 +30,8 @@ const DELIVERY_GRACE: u64 = 5_000;
 #[derive(Debug, Default)]
 pub(crate) struct OnlineRecords {
     records: BTreeMap<Box<str>, OrphanedRecord>,
+    /// True if the takeover has missed a member, so that the sessions of loaded records may still exist there.
+    pub may_attach_late: bool,
 }
 
 #[derive(Debug)]
@@ -139,10 +141,10 @@ impl User {
     }
 
     /// The slot is about to move. Records of ended resources are marked, so that the next owner does not notify
-    /// contacts again. This is skipped if there was no room for the notice to some contact. It also leaves out
-    /// resources that ended a moment ago, since such an error may still arrive.
+    /// contacts again. This is skipped if there was no room for the notice to some contact, or a room has
+    /// not got it yet. It also leaves out resources that ended a moment ago, since an error may still arrive.
     pub(crate) fn record_notified(&self, now: Now, effects: &mut Effects) {
-        if !self.pending_presence.is_empty() {
+        if !self.pending_presence.is_empty() || self.has_postponed_leaves() {
             return;
         }
         let notified =
@@ -183,10 +185,10 @@ impl User {
                     self.online.records.insert(name, OrphanedRecord::PreviouslyNotified(now.monotonic));
                 }
                 Ok(jid) if self.account.is_some() => {
-                    let directed: BTreeSet<Jid> =
+                    let mut directed: BTreeSet<Jid> =
                         visibility.directed.iter().filter_map(|jid| Jid::parse(jid).ok()).collect();
                     self.watch_lost(now, &jid, &directed, effects);
-                    self.await_leaves_of_lost(&jid, &directed);
+                    self.schedule_leaves_of_lost(&jid, &mut directed);
                     let stanza = bare_presence(PresenceType::Unavailable, jid.into());
                     self.send_unavailable(
                         now,

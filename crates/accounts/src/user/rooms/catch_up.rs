@@ -10,6 +10,7 @@ use crate::user::sessions::Resource;
 use crate::user::timer::UserTimer;
 use crate::user::{AccountFact, User};
 use std::collections::BTreeSet;
+use stentor_engine::limits::TAKEOVER_ATTACH_TIMEOUT;
 use stentor_engine::{Effects, EntityEvent, EntityKey, Now};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::notification_filter::is_room_history;
@@ -21,6 +22,8 @@ const SYNC_REQUEST_ID: &str = "stay-question";
 const TICK_INTERVAL: u64 = 1_000;
 /// Ticks over which the sync requests of all accounts are spread after the loss of a member.
 const JITTER_TICKS: usize = 4;
+/// Ticks for which a client stays in its rooms if a takeover has missed the member that may have its session.
+const LATE_SESSION_TICKS: u8 = (TAKEOVER_ATTACH_TIMEOUT / TICK_INTERVAL) as u8 + 1;
 
 impl Resource {
     /// Moves the resource's cursor in this room from one position to the next. Returns false if it is not at `after`.
@@ -52,14 +55,35 @@ impl User {
         }
     }
 
-    /// A client was lost with its member, and its leave is sent to these addresses. It is retried for rooms of this server,
-    /// whose presence may still be in flight when the client logs in again.
-    pub(crate) fn await_leaves_of_lost(&mut self, client: &FullJid, directed: &BTreeSet<Jid>) {
-        for to in directed {
-            if self.hosts.is_clustered && self.is_room(to) {
-                self.rooms.sync_requests.expect_outdated_presence(client, to.bare());
-            }
+    /// A client has not attached after a takeover, and its leave is about to be sent to these addresses. It is retried for
+    /// rooms of this server, whose presence may still be in flight when the client logs in again. If its session may only
+    /// be late, these rooms are removed from `directed`, and get the leave when that session would have timed out.
+    pub(crate) fn schedule_leaves_of_lost(&mut self, client: &FullJid, directed: &mut BTreeSet<Jid>) {
+        if !self.hosts.is_clustered {
+            return;
         }
+        directed.retain(|to| {
+            if !self.is_room(to) {
+                return true;
+            }
+            let requests = &mut self.rooms.sync_requests;
+            requests.expect_outdated_presence(client, to.bare());
+            if self.online.may_attach_late {
+                requests.postpone_leave(client, to.bare(), LATE_SESSION_TICKS);
+            }
+            !requests.is_leave_postponed(client.as_str(), to.bare())
+        });
+    }
+
+    /// True if a room still waits for the leave of a client whose session may only be late.
+    pub(crate) fn has_postponed_leaves(&self) -> bool {
+        self.rooms.sync_requests.has_postponed_leaves()
+    }
+
+    /// True if a room's stanza is for a client whose session may only be late. An error would remove it from the room.
+    pub(super) fn is_for_late_session(&self, stanza: &Stanza, room: &str) -> bool {
+        self.addressed_resource(stanza).is_none()
+            && stanza.to().is_some_and(|to| self.rooms.sync_requests.is_leave_postponed(to.as_str(), room))
     }
 
     /// Called after each event. Sends the sync requests that are due.
@@ -210,16 +234,19 @@ impl User {
         room: &str,
         effects: &mut Effects,
     ) -> FilterStep {
+        let is_late = self.is_for_late_session(stanza, room);
         let resource = self.addressed_resource(stanza).and_then(|index| self.resources.get(index));
         let Some((signal, client)) = OccupantSignal::parse(stanza).zip(stanza.to().and_then(Jid::to_full))
         else {
-            return FilterStep::Continue;
+            return FilterStep::consumed_if(is_late && stanza.message_type() == MessageType::Groupchat);
         };
         match (signal, resource.map(|resource| resource.occupant_jid(room).is_some())) {
-            // The error removes the client from the room.
             (OccupantSignal::Message { .. }, None) => {
                 self.emit(now, AccountFact::Undeliverable { message: stanza, room }, effects);
-                self.pass_to_client(now, stanza, effects);
+                if !is_late {
+                    // The error removes the client from the room.
+                    self.pass_to_client(now, stanza, effects);
+                }
             }
             // The client joined before a restart, with a version of the server that had no occupant sessions.
             (OccupantSignal::Message { .. }, Some(true)) => self.pass_to_client(now, stanza, effects),

@@ -300,6 +300,8 @@ impl User {
                     resource.is_some_and(|resource| resource.occupant_jid(room).is_none()),
                 )
             }
+            // The room repeats its probe.
+            PresenceType::Probe if self.is_for_late_session(stanza, room) => FilterStep::CONSUMED,
             PresenceType::Probe => {
                 self.flush_to_room(now, from, effects);
                 FilterStep::Continue

@@ -22,6 +22,8 @@ pub(super) struct RoomSyncRequest {
     pub wants_changes: bool,
     /// An out-of-order message has arrived since the request was sent. It may have overtaken the response.
     is_outdated: bool,
+    /// The room has not got the leave of this missing client yet, because its session may still attach.
+    is_leave_postponed: bool,
     /// Ticks until it is sent. At zero, it is sent as soon as the client has capacity for the response.
     ticks: u8,
     retry_ticks: u8,
@@ -50,8 +52,8 @@ impl RoomSyncRequests {
         self.0.requests.iter().position(|request| *request.room == *room && request.client.as_str() == client)
     }
 
-    fn get(&self, client: &FullJid, room: &str) -> Option<&RoomSyncRequest> {
-        self.0.requests.get(self.find(client.as_str(), room)?)
+    fn get(&self, client: &str, room: &str) -> Option<&RoomSyncRequest> {
+        self.0.requests.get(self.find(client, room)?)
     }
 
     /// The pending request for this client and room. A new one is sent after `ticks`.
@@ -66,6 +68,7 @@ impl RoomSyncRequests {
                 room,
                 wants_changes: false,
                 is_outdated: false,
+                is_leave_postponed: false,
                 ticks,
                 retry_ticks,
                 load_failures: 0,
@@ -91,7 +94,7 @@ impl RoomSyncRequests {
 
     /// True if a join, a leave or a sync request is to be retried after this error.
     pub(super) fn allows_retry(&self, client: &FullJid, room: &str, error: &Stanza) -> bool {
-        let has_attempts = match self.get(client, room) {
+        let has_attempts = match self.get(client.as_str(), room) {
             Some(request) => request.load_failures < LOAD_FAILURES_MAX,
             None => self.0.requests.len() < REQUESTS_MAX,
         };
@@ -115,10 +118,28 @@ impl RoomSyncRequests {
         }
     }
 
+    /// Sends the leave of a missing client only after `ticks`, and only if it is still missing then.
+    pub(super) fn postpone_leave(&mut self, client: &FullJid, room: &str, ticks: u8) {
+        if let Some(request) = self.get_or_insert(client, room, ticks) {
+            request.ticks = ticks;
+            request.is_leave_postponed = true;
+        }
+    }
+
+    /// True if this room has not got the leave of this missing client yet.
+    pub(super) fn is_leave_postponed(&self, client: &str, room: &str) -> bool {
+        self.get(client, room).is_some_and(|request| request.is_leave_postponed)
+    }
+
+    /// True if any leave is postponed.
+    pub(super) fn has_postponed_leaves(&self) -> bool {
+        self.0.requests.iter().any(|request| request.is_leave_postponed)
+    }
+
     /// The room has admitted the client. A sync request follows if the history is not received, or if the client needs
     /// the recent changes of presence.
     pub(super) fn on_admitted(&mut self, client: &FullJid, room: &str, awaits_history: bool) {
-        let wants_changes = self.get(client, room).is_some_and(|request| request.wants_changes);
+        let wants_changes = self.get(client.as_str(), room).is_some_and(|request| request.wants_changes);
         self.forget(client.as_str(), room);
         if wants_changes {
             self.schedule_check(client, room, 1, true);
@@ -129,7 +150,7 @@ impl RoomSyncRequests {
 
     /// The client has got the whole response to its join request. Nothing is requested, unless it has missed more.
     pub(super) fn on_joined(&mut self, client: &FullJid, room: &str) {
-        let request = self.get(client, room);
+        let request = self.get(client.as_str(), room);
         if request.is_some_and(|request| !request.is_outdated) {
             self.forget(client.as_str(), room);
         }
@@ -182,6 +203,7 @@ impl RoomSyncRequests {
                 request.ticks = request.retry_ticks;
                 request.retry_ticks = RETRY_TICKS_MAX.min(request.retry_ticks * 2);
                 request.is_outdated = false;
+                request.is_leave_postponed = false;
             }
         }
     }

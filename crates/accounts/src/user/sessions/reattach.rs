@@ -58,9 +58,12 @@ impl User {
             self.begin_reattach(now, lost, effects);
             return None;
         }
+        if let EntityEvent::ReattachComplete { has_missed_members } = event {
+            self.online.may_attach_late = has_missed_members;
+        }
         let Some(reattach) = &mut self.reattach else { return Some(event) };
         match event {
-            EntityEvent::ReattachComplete => reattach.is_open = false,
+            EntityEvent::ReattachComplete { .. } => reattach.is_open = false,
             EntityEvent::Timer(_) | EntityEvent::Rows(..) | EntityEvent::KeysDerived(..) => {
                 return Some(event);
             }

@@ -60,7 +60,7 @@ pub(super) fn put(wire: WireVersion, event: &EntityEvent, writer: &mut FrameWrit
         | EntityEvent::Peer(_)
         | EntityEvent::Timer(_)
         | EntityEvent::TakenOver(_)
-        | EntityEvent::ReattachComplete
+        | EntityEvent::ReattachComplete { .. }
         | EntityEvent::MemberLost { .. } => {
             return Err(WireError::NotCarried);
         }

@@ -144,7 +144,7 @@ fn event_kind(event: &EntityEvent) -> Result<u8, WireError> {
         | EntityEvent::Peer(_)
         | EntityEvent::Timer(_)
         | EntityEvent::TakenOver(_)
-        | EntityEvent::ReattachComplete
+        | EntityEvent::ReattachComplete { .. }
         | EntityEvent::MemberLost { .. } => {
             return Err(WireError::NotCarried);
         }

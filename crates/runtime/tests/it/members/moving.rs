@@ -55,7 +55,7 @@ async fn pending_request_follows_a_moved_slot() {
             assert!(matches!(report, Some(ArbiterReport::HandedOver { version: 4, .. })), "{report:?}");
         }
     }
-    pair.b.runtime.shared().on_gathered(&Arc::from([slot]));
+    pair.b.runtime.shared().on_gathered(&Arc::from([slot]), false);
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
     assert_eq!(pair.b.runtime.handle().count().await.0, 1, "its entity is there now");
     assert_eq!(pair.a.runtime.handle().count().await.0, 0);
@@ -78,7 +78,7 @@ async fn pending_request_returns_to_the_requesting_member() {
     for member in [&pair.b, &pair.a] {
         member.runtime.shared().install_table(&table);
     }
-    pair.b.runtime.shared().on_gathered(&Arc::from([slot]));
+    pair.b.runtime.shared().on_gathered(&Arc::from([slot]), false);
     assert_eq!(waiting.await.expect("it ran"), Some(EMPTY));
     let mut log = pair.log.lock().expect("unharmed").clone();
     log.retain(|kind| *kind != "handed over");
@@ -104,7 +104,7 @@ async fn quiesced_slot_that_stays_replies_and_keeps_its_sessions() {
             }
         }
     }
-    pair.a.runtime.shared().on_gathered(&slots);
+    pair.a.runtime.shared().on_gathered(&slots, false);
     session.receive_until("attached").await;
     let Some(CommandReply::Sessions(sessions)) = waiting.await.expect("it ran") else {
         panic!("no sessions")
@@ -152,7 +152,7 @@ async fn resumable_streams_move_with_their_slot() {
             }
         }
     }
-    pair.b.runtime.shared().on_gathered(&slots);
+    pair.b.runtime.shared().on_gathered(&slots, false);
     let received = romeo.receive_until("Farewell").await;
     assert!(received.iter().any(|message| message.starts_with("resumed")), "{received:?}");
 }
@@ -204,7 +204,7 @@ async fn check_disconnect_during_slot_move(
             }
         }
     }
-    pair.b.runtime.shared().on_gathered(&slots);
+    pair.b.runtime.shared().on_gathered(&slots, false);
     let received = romeo.receive_until("esume").await;
     let is_whole = |message: &String| message.starts_with("resumed") && message.contains("Farewell");
     assert!(received.last().is_some_and(is_whole), "{received:?}");
@@ -225,7 +225,7 @@ async fn message_of_an_older_table_is_sent_again() {
     let slot = user().slot();
     let table = change(&change(&pair.table, vec![(slot, B)]), vec![(slot, A)]);
     pair.a.runtime.shared().install_table(&table);
-    pair.a.runtime.shared().on_gathered(&Arc::from([slot]));
+    pair.a.runtime.shared().on_gathered(&Arc::from([slot]), false);
     assert_eq!(request(&pair.a, EntityCommand::Describe).await, Some(EMPTY));
     let runtime = pair.b.runtime.handle();
     let waiting = actix_rt::spawn(async move { runtime.request(user(), EntityCommand::Describe).await });

@@ -53,7 +53,7 @@ async fn kill_and_take_over(pair: &mut ClusterMemberPair) {
     for _ in 0..ARBITERS {
         while !matches!(pair.b.reports.recv().await, Some(ArbiterReport::HandedOver { version: 4, .. })) {}
     }
-    shared.on_gathered(&slots);
+    shared.on_gathered(&slots, false);
 }
 
 fn unavailable(received: &[String]) -> Vec<&str> {

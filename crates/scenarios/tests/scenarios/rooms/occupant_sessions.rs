@@ -257,3 +257,39 @@ fn refusal_of_one_nickname_does_not_end_the_join_with_another() {
     let got = scenario.take(B).concat();
     assert!(got.contains("<conflict") && got.contains("code='110'") && got.contains("<body>1<"), "{got}");
 }
+
+/// Bob's account moves to a member that cannot reach his session. Then the room moves too, and Alice says something.
+fn with_missed_session() -> Scenario {
+    let mut scenario = new_scenario();
+    scenario.moves("bob@b.example");
+    scenario.gathered_without_a_member("bob@b.example");
+    scenario.room_dies(R);
+    scenario.sends(A, &says("1"));
+    scenario.advance_time(5);
+    scenario
+}
+
+#[test]
+fn session_that_attaches_after_a_partition_stays_in_its_room() {
+    let mut scenario = with_missed_session();
+    scenario.attaches(B);
+    scenario.advance_time(60);
+    scenario.sends(A, &says("2"));
+    let got = scenario.take(B);
+    let texts: Vec<_> = got.iter().filter_map(|got| got.split_once("<body>")?.1.get(..1)).collect();
+    assert!(texts == ["1", "2"] && !has_left(&got), "{got:#?}");
+    assert!(!scenario.take(A).concat().contains("unavailable"));
+}
+
+#[test]
+fn session_that_never_attaches_after_a_partition_leaves_its_room() {
+    for is_handed_over in [false, true] {
+        let mut scenario = with_missed_session();
+        assert!(!has_left(&scenario.take(A)));
+        if is_handed_over {
+            scenario.hands_over_and_attaches("bob@b.example");
+        }
+        scenario.advance_time(7);
+        assert!(has_left(&scenario.take(A)), "{is_handed_over}");
+    }
+}
