@@ -187,6 +187,8 @@ impl User {
     /// ignored, and the account's own probe then starts the exchange. So no client gets presence before the roster push.
     pub(super) fn on_introduction_probe(&mut self, now: Now, contact: &BareJid, effects: &mut Effects) {
         if self.is_available() && self.is_mutual(contact) {
+            // The contact may have removed the user for a moment, and so lack presence that it was sent before.
+            self.roster.set_introduced(contact, false);
             self.send_first_presence(contact, effects);
             self.probe(contact, RETURN_PROBE_ID, effects);
             self.emit(now, AccountFact::Subscribed(contact), effects);

@@ -279,3 +279,18 @@ fn befriended_people_see_each_other_at_once_and_keep_their_own_names() {
         &["<iq …name='Given' subscription='both'…", "<presence …from='ann@a.example/x'…"],
     );
 }
+
+/// Ben has left their group and returned, faster than Ann's account has learned of it.
+#[test]
+fn contact_that_is_introduced_again_gets_presence_again() {
+    let [ann, ben] = ["ann@a.example/x", "ben@a.example/x"];
+    let mut scenario = Scenario::online(&[ann, ben]);
+    scenario.befriends("ann@a.example", "ben@a.example");
+    let probe = "<presence type='probe' id='grouped' from='ben@a.example' to='ann@a.example'/>";
+    for _ in 0..2 {
+        scenario.clear();
+        let probe = stentor_xmpp::Stanza::parse(probe).unwrap();
+        scenario.dispatch(stentor_scenarios::key(ann), stentor_engine::EntityEvent::Relay(probe));
+        scenario.assert_received(ben, &["<presence …from='ann@a.example/x'…"]);
+    }
+}
