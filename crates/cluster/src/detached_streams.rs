@@ -63,8 +63,9 @@ impl DetachedStreams {
         } else if reason == StreamEnd::Lost
             && table.members().len() > 1
             && attachment.stream().is_some()
-            && let Some(FromSession::Attach(stream)) = attachment.attach(peer)
+            && let Some(FromSession::Attach(mut stream)) = attachment.attach(peer)
         {
+            stream.mark_ended();
             self.record_ended(now, user.clone(), session, *stream);
         }
         let attachment = attachment.number();

@@ -9,6 +9,8 @@ use stentor_xmpp::{FullJid, Jid, Stanza, StanzaCounter};
 
 /// The resource property in which a session hands over the times of its unacknowledged stanzas.
 const SEND_TIMES_PROPERTY: &str = "sent";
+/// The empty resource property that marks the handover of a session that ended before its user moved.
+const ENDED_PROPERTY: &str = "ended";
 
 /// The state of a resource that a user needs to continue with it. Copies share their data.
 #[derive(Clone, Debug, Default)]
@@ -121,6 +123,16 @@ impl SessionHandover {
     pub fn is_silent(&self) -> bool {
         let received = self.confirmed.saturating_add(self.unconfirmed.len() as u64);
         is_client_silent(received, self.snapshot.management.is_some())
+    }
+
+    /// Notes that the session ended before its user moved. So it lacks what the user has sent since.
+    pub fn mark_ended(&mut self) {
+        self.snapshot.properties.set(ENDED_PROPERTY, Some(""));
+    }
+
+    /// Removes the note of [`Self::mark_ended`], and returns whether there was one.
+    pub fn take_ended(&mut self) -> bool {
+        self.snapshot.properties.take(ENDED_PROPERTY).is_some()
     }
 
     /// Records when each of the unacknowledged stanzas was sent, in milliseconds since 1970 UTC.

@@ -279,6 +279,10 @@ impl User {
         let has_sent = !handover.is_silent();
         let is_silent = !has_sent || awaits_first_ack(&handover);
         let send_times = handover.take_send_times();
+        if handover.take_ended() {
+            // It has missed the presence that the previous owner sent after its end.
+            self.handover_at = None;
+        }
         let mut resource = Resource::new(handover.jid, Some(session), attachment, now.unix);
         resource.original_attachment = handover.attachment;
         resource.is_silent = is_silent;

@@ -411,3 +411,26 @@ fn unmanaged_sender_survives_a_planned_move() {
     scenario.sends(alice, &message);
     scenario.assert_received(bob, &["<message…hi…"; 2]);
 }
+
+/// Alice's connection is lost, and her account is handed over before it learns of that. Her session's member has the stream.
+#[test]
+fn stream_that_ended_before_a_handover_gets_the_presence_that_it_missed() {
+    let mut scenario = friends();
+    scenario.enables_sm(A, true);
+    let (session, FromSession::Attach(mut stream)) = scenario.would_attach(A) else {
+        panic!("it is attached")
+    };
+    stream.mark_ended();
+    scenario.closes(B);
+    scenario.hands_over(ALICE);
+    let lost = FromSession::Detached { attachment: stream.attachment, end: StreamEnd::Lost };
+    for event in [FromSession::Attach(stream), lost] {
+        scenario.dispatch(key(ALICE), EntityEvent::Session(session, event));
+    }
+    scenario.gathered(ALICE);
+    scenario.clear();
+    scenario.resumes(A, 0);
+    scenario.advance_time(5);
+    let got = scenario.take(A).concat();
+    assert!(got.contains(&format!("from='{B}' type='unavailable'")), "{got}");
+}
