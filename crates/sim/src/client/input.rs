@@ -140,6 +140,9 @@ impl SimClient {
         for (id, stanza, is_unconfirmed) in std::mem::take(&mut self.resend_queue) {
             sim.coverage.resent += 1;
             sim.history.resend(id, self.streams, is_unconfirmed);
+            if let Some(listeners) = &mut sim.listeners {
+                listeners.push.record_resent(id);
+            }
             self.send(Some(id), stanza, sim);
         }
     }

@@ -62,6 +62,13 @@ impl PushChecker {
         }
     }
 
+    /// A message is sent again, so its account may get it only when the phones are awake.
+    pub(crate) fn record_resent(&mut self, id: SimMessageId) {
+        for phone in self.0.values_mut() {
+            phone.messages.retain(|other| *other != id);
+        }
+    }
+
     pub(super) fn check(&self, history: &MessageHistory, coverage: &mut Coverage) -> Result<(), String> {
         for (client, phone) in &self.0 {
             let Some(id) = phone.messages.iter().find(|id| history.is_delivered(**id)) else { continue };
