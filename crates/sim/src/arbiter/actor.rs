@@ -41,6 +41,10 @@ impl SimActor {
         if let EntityEvent::Session(session, FromSession::Attach(_)) = event {
             expected.remove(session);
         }
+        // The session has ended before the request to attach reached it. A later owner may still get its stream.
+        if let EntityEvent::Session(session, FromSession::Aborted | FromSession::Detached { .. }) = event {
+            return expected.remove(session);
+        }
         let is_timed_out = matches!(event, EntityEvent::Timer(_)) && at >= *since + TAKEOVER_ATTACH_TIMEOUT;
         if !is_timed_out || expected.is_empty() {
             return false;
