@@ -11,11 +11,10 @@ use stentor_testkit::program::{initialised, stentor};
 
 const SM: &str = "xmlns='urn:xmpp:sm:3'";
 
+/// Sends messages and an ack request in one write, because the server may exit at the first message.
 fn messages(client: &mut TestClient, bodies: std::ops::Range<u32>) {
-    for n in bodies {
-        client.send(&format!("<message to='away@example.org' type='chat'><body>n{n}.</body></message>"));
-    }
-    client.send(&format!("<r {SM}/>"));
+    let message = |n| format!("<message to='away@example.org' type='chat'><body>n{n}.</body></message>");
+    client.send(&format!("{}<r {SM}/>", bodies.map(message).collect::<String>()));
 }
 
 /// Checks that the client gets exactly these messages, in order.
