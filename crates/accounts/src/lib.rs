@@ -16,6 +16,7 @@
 //! | `user/contacts/` | roster, subscriptions, presence, blocking |
 //! | `user/messages/` | sending, offline messages, delivery to clients, carbons, the archive (MAM) |
 //! | `user/rooms/` | the user's side of rooms; `user/rooms/xep_0410_remote_rooms/` monitors rooms on other servers |
+//! | `user/rooms/occupant_state/` | a test for each pair of a client's state in a room and an input |
 //! | `user/services/` | service discovery, ad-hoc commands, upload slots, STUN and TURN servers |
 //! | `user/admin_tasks/` | the account's part in operators' tasks |
 //! | `listeners/` | The listeners. Small ones are a single file, such as groups, room memberships, block lists and the file transfer proxy. |

@@ -15,6 +15,7 @@
 //! | folder | subject |
 //! |---|---|
 //! | `operations/` | the table of operations, with a file for each group (`docs/decisions/0029-operations.md`) |
+//! | `operations/bulk/` | the checks, steps and report of `user bulk` |
 //! | `operations/erasure/` | the erasure of a person from rooms, other accounts, nodes and files |
 //! | `operations/member_plan/` | the steps and warnings of each change of the members of groups |
 //! | `operations/sheet/` | a spreadsheet as the list of a domain's people |
