@@ -5,15 +5,13 @@ Ann has Pidgin, Bob has Psi+, and Cara has poezio.
 
 import argparse
 import os
-import shutil
 import sys
-import tempfile
 from pathlib import Path
 
 import network
 from older_apps import OLDER_SYSTEM, Pidgin, Poezio, Psi
 from servers import PASSWORD, Stentor
-from system import Home, until, version
+from system import Home, story_folder, until, version
 
 NAMES = {"ann": "Ann Chen", "bob": "Bob Miller", "cara": "Cara Müller"}
 ANN, BOB, CARA = (f"{username}@{network.DOMAIN}" for username in NAMES)
@@ -104,18 +102,12 @@ def main():
     program = Path(os.environ.get("STENTOR_PROGRAM", OLDER_SYSTEM.path.parents[1] / "ci/stentor")).resolve()
     network.isolate()
     print(", ".join(f"{package} {version(package, OLDER_SYSTEM)}" for package in ("pidgin", "psi-plus", "poezio")))
-    folder = options.keep or Path(tempfile.mkdtemp())
-    folder.mkdir(exist_ok=True)
-    folder.chmod(0o755)
-    try:
+    with story_folder(options.keep) as folder:
         network.make_certificates(folder)
         network.start_dns(folder, network.ADDRESSES[:1])
         server = Stentor(program, folder, chat=None, is_cluster=False, settings=SETTINGS)
         story = OlderStory(server, folder, options.screenshots)
         story.play()
-    finally:
-        if not options.keep:
-            shutil.rmtree(folder, ignore_errors=True)
     sys.exit(bool(story.failures))
 
 

@@ -6,10 +6,8 @@ Ann has Gajim, Cat has Dino, Pat has Profanity, and Wes has the web chat. Each s
 import argparse
 import os
 import re
-import shutil
 import signal
 import sys
-import tempfile
 from pathlib import Path
 
 import network
@@ -17,7 +15,7 @@ from dino import Dino
 from gajim import Gajim
 from profanity import Profanity
 from servers import PASSWORD, Prosody, Stentor
-from system import SYSTEM, Home, until, version
+from system import SYSTEM, Home, story_folder, until, version
 from view import Message
 from web_chat import WebChat
 from world import World
@@ -362,10 +360,7 @@ def main():
     program = Path(os.environ.get("STENTOR_PROGRAM", SYSTEM.path.parents[1] / "ci/stentor")).resolve()
     network.isolate()
     print(", ".join(f"{package} {version(package)}" for package in ("gajim", "dino-im", "profanity", "prosody")))
-    folder = options.keep or Path(tempfile.mkdtemp())
-    folder.mkdir(exist_ok=True)
-    folder.chmod(0o755)
-    try:
+    with story_folder(options.keep) as folder:
         is_cluster = options.form == "cluster"
         network.make_certificates(folder)
         network.start_dns(folder, network.ADDRESSES if is_cluster else network.ADDRESSES[:1])
@@ -377,9 +372,6 @@ def main():
                 Stentor(program, folder, chat, is_cluster), folder, options.screenshots, options.form == "short"
             )
         story.play()
-    finally:
-        if not options.keep:
-            shutil.rmtree(folder, ignore_errors=True)
     sys.exit(bool(story.failures))
 
 

@@ -4,10 +4,13 @@ import contextlib
 import json
 import os
 import pwd
+import shutil
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts/compare.d"))
@@ -39,6 +42,19 @@ SYSTEM = DebianSystem(
 # Seconds after which a wait counts as a hang.
 DEADLINE = float(os.environ.get("STENTOR_PATIENCE", 120))
 POLL_INTERVAL = 0.1
+
+
+@contextlib.contextmanager
+def story_folder(keep: Path | None) -> Iterator[Path]:
+    """The folder for a story's logs and databases: `keep`, or a temporary one that is removed afterwards."""
+    folder = keep or Path(tempfile.mkdtemp())
+    folder.mkdir(exist_ok=True)
+    folder.chmod(0o755)
+    try:
+        yield folder
+    finally:
+        if not keep:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 def until(what, ask):
