@@ -55,9 +55,8 @@ pub(super) struct NodeSubscription {
 }
 
 impl NodeSubscription {
-    /// A subscription with these options.
-    pub(super) fn new(is_approved: bool, options: Option<&SubmittedForm>) -> Result<Self, PubSubError> {
-        let mut subscription = Self {
+    fn without_options(is_approved: bool) -> Self {
+        Self {
             v: 1,
             is_approved,
             delivers: true,
@@ -66,7 +65,12 @@ impl NodeSubscription {
             key: None,
             refused: 0,
             last_skipped: LogId::default(),
-        };
+        }
+    }
+
+    /// A subscription with these options.
+    pub(super) fn new(is_approved: bool, options: Option<&SubmittedForm>) -> Result<Self, PubSubError> {
+        let mut subscription = Self::without_options(is_approved);
         if let Some(options) = options {
             subscription.submit(options)?;
         }
@@ -76,16 +80,7 @@ impl NodeSubscription {
     /// A relay's copy of a subscription.
     pub(super) fn from_receiver(update: &RelaySubscriberUpdate, had_gap: bool) -> Self {
         let RelaySubscriberUpdate { is_approved, delivers, has_gap, .. } = *update;
-        Self {
-            v: 1,
-            is_approved,
-            delivers,
-            has_gap: has_gap || had_gap,
-            relay: None,
-            key: None,
-            refused: 0,
-            last_skipped: LogId::default(),
-        }
+        Self { delivers, has_gap: has_gap || had_gap, ..Self::without_options(is_approved) }
     }
 
     /// True if the subscriber gets items.
