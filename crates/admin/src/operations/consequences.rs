@@ -1,4 +1,4 @@
-//! What a change means for the people in it, beyond what its input says.
+//! The side effects of an operation on the people whom it names.
 
 use std::collections::BTreeMap;
 

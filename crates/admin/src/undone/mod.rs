@@ -24,10 +24,10 @@ pub struct LaterSanctions(StoredSanctions);
 /// The arguments of one `stentor` command.
 pub type RepeatCommand = Vec<String>;
 
-/// What a restore undoes.
+/// The deletions, bans and suspensions that a restore undoes.
 #[derive(Debug, Default, Serialize)]
 pub struct UndoneSanctions {
-    /// The commands that repeat it. Those that keep somebody out come first.
+    /// The commands that repeat them. Those that keep somebody out come first.
     pub commands: Vec<RepeatCommand>,
     /// A sentence about each ban that no command of the operator can repeat.
     pub not_repeated: Vec<String>,

@@ -26,7 +26,7 @@ pub(super) struct AuditedCall {
     pub(super) domain: Option<String>,
 }
 
-/// What a backup has about deletions and bans. Its size follows their number, and not that of the accounts.
+/// The deletions and bans in a backup. Memory grows with their number, not with the number of accounts.
 #[derive(Default)]
 pub(super) struct StoredSanctions {
     /// The record of each removed name, by its address. It differs after another removal.

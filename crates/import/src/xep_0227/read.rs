@@ -39,7 +39,7 @@ enum ParentElement {
     Archive,
     Nodes,
     Items(String),
-    /// What one person has written in a room or a node. It is only a part of that, so it is not imported.
+    /// One person's messages in a room, or items in a node. The archive is incomplete, so it is not imported.
     Authored,
 }
 

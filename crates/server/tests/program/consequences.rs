@@ -1,4 +1,4 @@
-//! What a preview and a warning say about each person.
+//! The side effects that previews and warnings report for each person.
 
 use serde_json::{Value, json};
 use stentor_testkit::checked::{CheckedServer, PASSWORD, wait_for};

@@ -16,7 +16,7 @@ const ROOM: &str = "club@rooms.example.org";
 const PEOPLE: [&str; 10] =
     ["eva", "forgiven", "gone", "hacked", "-hyphen", "juliet", "sara", "tom", "trashed", "troll"];
 
-/// What an operator sees of the sanctions, without their times.
+/// The sanctions as the commands show them, without their times.
 fn observed(server: &CheckedServer) -> Value {
     let state = |username: &str| {
         let output = server.command(&["user", "show", "--json", "--", &format!("{username}@example.org")]);

@@ -37,7 +37,7 @@ pub enum BucketError {
         bucket: String,
         /// The HTTP status, and the error code and the message if there are any.
         why: String,
-        /// What the operator can do.
+        /// The remedy, for the operator.
         advice: &'static str,
     },
     /// The bucket is in another region. The server did not carry out the request.
