@@ -233,7 +233,7 @@ fn script_without_a_version_is_named_if_the_version_matters() {
         assert_eq!(warnings_of(&format!("written_for = '0.1' {text}")), [""; 0], "{text}");
     }
     let error = script("written_for = '0.9' function sent() end").unwrap_err();
-    assert_eq!(error, r#"t.luau: written_for is "0.9"; allowed: "0.1", "0.2", "0.3", "0.4""#);
+    assert_eq!(error, r#"t.luau: written_for is "0.9"; allowed: "0.1", "0.2", "0.3", "0.4", "0.5""#);
 }
 
 #[test]
