@@ -49,6 +49,9 @@ def move(page: Chapter, pages: set[str]) -> None:
     def moved(link: re.Match[str]) -> str:
         text, anchor = link["text"], link["anchor"]
         target = posixpath.normpath(posixpath.join(posixpath.dirname(source), link["path"])).removeprefix("../docs/")
+        if target == "decisions":
+            # The site has no list of a folder's files. Its menu has the others beside the first.
+            target = min(name for name in pages if name.startswith("decisions/"))
         is_outside = target.startswith("../")
         is_copied = not is_outside and not target.endswith(".md") and (DOCS / target).is_file()
         if target in pages or is_copied:
