@@ -129,8 +129,8 @@ def wrong_values_are_refused(release):
     for value, named in [
         ("replica=3", "replica"),
         ("image.repository=", "/image/repository"),
-        ("database.url=postgresql://stentor:secret@db/stentor", "/database/url"),
-        ("database.url=postgresql://db/stentor?password=secret", "/database/url"),
+        ("database.url=", "database.url must be"),
+        ("database.url=db/stentor", "database.url must be"),
         ("database.authority.name=no-key", "/database/authority"),
         ("ports.link=0", "/ports/link"),
         ("settings.acme.directory=https://ca.example/", "needs certificates.secret"),
@@ -170,19 +170,22 @@ def database_urls_of_the_server_are_accepted(release: Release) -> None:
         run(PROGRAM, "--config", file, "proxy-config", "nginx", env=behind_proxy | variables)
 
 
-def database_urls_with_a_password_are_refused(release: Release) -> None:
-    for url, named in [
-        ("postgresql://stentor:secret@db/stentor?sslmode=require", "/database/url"),
-        ("postgresql://stentor@server:secret@db/stentor", "/database/url"),
-        ("postgresql://stentor:se@cret@db/stentor", "/database/url"),
-        ("postgresql://stentor:se/cret@db/stentor", "/database/url"),
-        ("postgresql://stentor:se?cr=et@db/stentor", "/database/url"),
-        ("postgresql://stentor@db/stentor?pass%77ord=secret", "/database/url"),
-        ("postgresql://stentor@db/stentor?password=secret", "set database.password"),
-        ("postgresql://stentor@db/stentor?sslmode=require&sslpassword=secret", "set database.password"),
-        ("mongodb://stentor@db/stentor?authSource=admin;tlsCertificateKeyFilePassword=secret", "set database.password"),
+def database_urls_with_a_password_are_refused_and_not_printed(release: Release) -> None:
+    for url in [
+        "postgresql://stentor:secret@db/stentor",
+        "postgresql://stentor:secret@db/stentor?sslmode=require",
+        "postgresql://stentor@server:secret@db/stentor",
+        "postgresql://stentor:se@cret@db/stentor",
+        "postgresql://stentor:se/cret@db/stentor",
+        "postgresql://stentor:se?cr=et@db/stentor",
+        "postgresql://db/stentor?password=secret",
+        "postgresql://stentor@db/stentor?pass%77ord=secret",
+        "postgresql://stentor@db/stentor?password=secret",
+        "postgresql://stentor@db/stentor?sslmode=require&sslpassword=secret",
+        "mongodb://stentor@db/stentor?authSource=admin;tlsCertificateKeyFilePassword=secret",
     ]:
-        assert named in release.helm("template", f"--set-literal=database.url={url}", refused=True), url
+        error = release.helm("template", f"--set-literal=database.url={url}", refused=True)
+        assert not re.search("cr=?et", error) and "set database.password" in error, (url, error)
 
 
 def values_of_the_manual_are_accepted(release):
@@ -460,7 +463,7 @@ with Trial() as trial:
     for check in [
         wrong_values_are_refused,
         database_urls_of_the_server_are_accepted,
-        database_urls_with_a_password_are_refused,
+        database_urls_with_a_password_are_refused_and_not_printed,
         values_of_the_manual_are_accepted,
         options_are_accepted,
         pods_have_a_service_account_only_if_asked,
