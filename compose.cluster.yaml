@@ -37,6 +37,8 @@ services:
   shared:
     build: .
     image: stentor
+    # Build the image if it is missing. Otherwise Compose first looks for that name in a public registry.
+    pull_policy: never
     # In the network, it could be given the address of the database.
     network_mode: none
     volumes: ["shared:/var/lib/stentor"]

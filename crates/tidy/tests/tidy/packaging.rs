@@ -65,6 +65,15 @@ fn chart_has_the_version_of_the_server() {
     assert!(content("packaging/helm/Chart.yaml").contains(&line), "Chart.yaml lacks {line}");
 }
 
+/// Without this policy, Compose asks a public registry for `stentor` before it builds that image.
+#[test]
+fn compose_never_pulls_the_image_that_it_builds() {
+    for path in ["compose.yaml", "compose.cluster.yaml"] {
+        let count = |wanted: &str| content(path).lines().filter(|line| line.trim() == wanted).count();
+        assert_eq!(count("pull_policy: never"), count("image: stentor"), "{path}");
+    }
+}
+
 /// The server is its own dev-dependency. With the package's name before a feature, cargo turns on that dependency's
 /// feature, and silently builds the program without it.
 #[test]
