@@ -87,7 +87,8 @@ async function story(step) {
   await imported.goto(`${url}#converse/room?jid=${lobby}`);
   await enter(imported, lobby);
   await operate("group", "create", `pupils@${domain}`, dora, "--restricted");
-  await imported.waitForSelector(`converse-muc[jid="${lobby}"] converse-muc-disconnected`);
+  const notice = await imported.waitForSelector(`converse-muc[jid="${lobby}"] converse-muc-disconnected .alert`);
+  assert.equal(await notice.evaluate((element) => element.textContent.trim()), "You are no longer in this groupchat.");
   await operate("group", "delete", `pupils@${domain}`, "--yes");
   await imported.reload();
   await enter(imported, lobby);

@@ -5,7 +5,6 @@ const { converse } = window;
 const { Stanza, Strophe, sizzle, stx, u } = converse.env;
 const CHANNEL_SEARCH = "urn:xmpp:channel-search:0:search";
 const NICKNAME = "http://jabber.org/protocol/nick";
-const KICKED = "307";
 // Members may see each other's addresses, because end-to-end encryption needs them.
 const PRIVATE_ROOM = { membersonly: true, publicroom: false, whois: "anyone" };
 
@@ -240,7 +239,8 @@ function showRemovals(_api, { exports }) {
   prototype.handleDisconnection = function (presence) {
     const isJoined = this.session.get("connection_status") === converse.ROOMSTATUS.ENTERED && presence.nick === this.get("nick");
     const hasReason = presence.codes.some((code) => code.startsWith("3"));
-    return handleDisconnection.call(this, isJoined && !hasReason ? { ...presence, codes: [KICKED] } : presence);
+    if (isJoined && !hasReason) return this.setDisconnectionState("You are no longer in this groupchat.");
+    return handleDisconnection.call(this, presence);
   };
 }
 
