@@ -16,6 +16,20 @@ async function follow(page, other, name, fields, button) {
   await press(other, button);
 }
 
+// `change` gives the live page other parts than the server's. The next refresh must restore them, and leave the focus where it is.
+async function keepsFocus(page, change) {
+  const parts = await page.$eval("[data-live]", (live) => [...live.children].map((part) => part.className).join());
+  await page.$eval(".member", (member) => {
+    // The card of a healthy server has no button.
+    member.tabIndex = 0;
+    member.focus();
+  });
+  await page.$eval("[data-live]", change);
+  await page.waitForFunction(
+    (parts) => [...document.querySelector("[data-live]").children].map((part) => part.className).join() === parts, {}, parts);
+  assert.ok(await page.evaluate(() => document.activeElement.matches(".member")), "the refresh has taken the focus away");
+}
+
 async function story(step) {
   const page = await enter(link);
   await page.waitForSelector(".member");
@@ -26,6 +40,10 @@ async function story(step) {
   assert.match(await other.content(), /This link was already used/);
   await fits(other, "login");
   step("the link logs in once");
+
+  await keepsFocus(page, (live) => live.firstElementChild.remove());
+  await keepsFocus(page, (live) => live.prepend(document.createElement("section")));
+  step("the live page keeps the focus when it gains or loses a part");
 
   await press(page, "Invite somebody");
   await fill(page, { note: "For <b>Tybalt</b>" });

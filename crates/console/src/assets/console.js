@@ -8,7 +8,19 @@ async function load(address, signal) {
   return new DOMParser().parseFromString(await response.text(), "text/html");
 }
 
-// Replaces the parts that have changed. A part keeps its state while it has the keyboard's focus.
+// Replaces the parts that have changed. A part keeps its state while it has the keyboard's focus. Parts can come and go, so each
+// is recognised by its classes.
+function replaceParts(live, fresh) {
+  const oldParts = [...live.children];
+  const parts = [...fresh.children].map((part) => {
+    const old = oldParts.find((one) => one.className === part.className);
+    return old?.isEqualNode(part) || old?.contains(document.activeElement) ? old : part;
+  });
+  for (const old of oldParts) if (!parts.includes(old)) old.remove();
+  // A part that stays must not be inserted again, because it would lose the focus.
+  for (const [at, part] of parts.entries()) if (live.children[at] !== part) live.insertBefore(part, live.children[at] ?? null);
+}
+
 async function refresh(live) {
   if (!document.hidden) {
     const page = await load(`${location.pathname}?live=yes`, AbortSignal.timeout(ANSWER_MS)).catch(() => null);
@@ -18,11 +30,7 @@ async function refresh(live) {
     document.getElementById("stale").hidden = Boolean(fresh);
     const reason = page?.querySelector("#problem, .notice.bad")?.textContent;
     if (!fresh) document.querySelector("#stale strong").textContent = reason || "The server is not responding.";
-    if (fresh && fresh.children.length !== live.children.length) live.replaceChildren(...fresh.children);
-    [...fresh?.children ?? []].forEach((part, at) => {
-      const old = live.children[at];
-      if (!old.isEqualNode(part) && !old.contains(document.activeElement)) old.replaceWith(part);
-    });
+    else replaceParts(live, fresh);
   }
   setTimeout(refresh, REFRESH_MS, live);
 }
