@@ -265,6 +265,33 @@ fn odd_names_survive_export_and_import() {
     console.stop(&[]);
 }
 
+/// LibreOffice Calc 7.4 has saved both files from one sheet: with commas in UTF-8, and with semicolons in Windows-1252.
+#[test]
+fn libreoffice_files_are_imported_in_utf_8_and_refused_in_windows_1252() {
+    let default: &[u8] = include_bytes!("sheets/libreoffice-default.csv");
+    let german: &[u8] = include_bytes!("sheets/libreoffice-german.csv");
+    // Each byte of this file is also the code point of its character.
+    let german_in_utf_8: String = german.iter().copied().map(char::from).collect();
+    for file in [default, german_in_utf_8.as_bytes()] {
+        let console = ConsoleFixture::start();
+        let server = &console.server;
+        let refused = server.command_with(&["user", "bulk", "-"], german);
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("save it as UTF-8"), "{refused:?}");
+        let imported = server.command_with(&["user", "bulk", "-"], file);
+        let report = String::from_utf8_lossy(&imported.stdout);
+        assert!(report.contains("created: 3; exist already: 0; bad rows: 0"), "{imported:?}");
+        for (username, name, groups) in [
+            ("juergen", "Jürgen Weiß", vec!["Büro", "Chor"]),
+            ("anna", "Müller, Anna \"Änni\"", vec!["Büro", "Chor", "Vertrieb"]),
+            ("ben", "Ben O'Neill", vec![]),
+        ] {
+            assert_eq!(console.run(&format!("profile show {username}@example.org"), "name"), name);
+            assert_eq!(groups_of(server, username), groups);
+        }
+        console.stop(&[]);
+    }
+}
+
 #[test]
 fn thousand_people_are_invited_at_once_with_a_warning_for_their_group() {
     let console = ConsoleFixture::start();
