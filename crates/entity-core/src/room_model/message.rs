@@ -52,9 +52,13 @@ impl RoomMessage {
         has_content(&self.stanza) && !is_subject(&self.stanza) && !self.is_retracted()
     }
 
-    /// True if only a tombstone is left of it.
+    /// True if only a tombstone is left of it. That of a read marker or a reaction has nothing but the room's ids.
     pub fn is_retracted(&self) -> bool {
+        let mut children = self.stanza.children();
         self.stanza.has_child("retracted", ns::RETRACT)
+            || children.all(|child| {
+                child.is("stanza-id", ns::STANZA_IDS) || child.is("occupant-id", ns::OCCUPANT_ID)
+            })
     }
 
     /// The message as the room replays it, stamped with the time at which it was sent.

@@ -1,6 +1,6 @@
 //! A room's part in [admin tasks](stentor_entity_core::admin_tasks): it traces, removes and erases the messages of one person.
 
-use super::moderation::{ModerationRequest, anonymous_moderation};
+use super::moderation::{ModerationRequest, anonymous_moderation, is_retractable};
 use crate::room::{Room, RoomFact, RoomQuery};
 use stentor_engine::{CommandReply, Effects, LogId, LogRow, Now, QueryResult, RequestId, StoreQuery};
 use stentor_entity_core::admin_tasks::erasure::ErasureCommand;
@@ -13,7 +13,7 @@ use stentor_entity_core::delivery::entry::LogEntry;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xml::Element;
-use stentor_xmpp::{BareJid, FullJid, Stanza, ns};
+use stentor_xmpp::{BareJid, FullJid, Stanza};
 
 /// The maximum number of admin tasks that wait for the store.
 const PENDING_MAX: usize = 16;
@@ -187,9 +187,8 @@ impl Room {
         rows: &[LogRow],
         effects: &mut Effects,
     ) -> PurgeResult {
-        let predicate = |(_, entry): &(LogId, LogEntry)| {
-            entry.at >= command.since && !entry.stanza.has_child("retracted", ns::RETRACT)
-        };
+        let predicate =
+            |(_, entry): &(LogId, LogEntry)| entry.at >= command.since && is_retractable(&entry.stanza);
         let spam: Vec<_> =
             rows.iter().filter_map(|row| self.entry_by_author(user, row)).filter(predicate).collect();
         let is_sole_owner = self.members.list(RoomAffiliation::Owner).map(|(owner, _)| owner).eq([user]);

@@ -12,8 +12,10 @@ use stentor_entity_core::archive::aliases;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::delivery::id_timestamp;
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::occupant_session::without_signals;
 use stentor_entity_core::protocol::rooms::{PredecessorRemoval, PreviousMessageId};
-use stentor_entity_core::room_model::{OccupantRole, is_subject};
+use stentor_entity_core::room_model::{OccupantRole, has_content, is_subject};
+use stentor_entity_core::stanza::message_kind::{MessageKind, MessageRelation};
 use stentor_entity_core::stanza::response::{IqResponse, IqResult};
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_xml::{Element, ElementBuilder, ElementRef};
@@ -393,7 +395,22 @@ impl Room {
     }
 }
 
-/// The tombstone of a stored message: its author, its id, its place in the log, and the element `retracted`.
+/// True if a stored message has something that people read, and is no tombstone.
+pub(super) fn is_retractable(message: &Stanza) -> bool {
+    !message.has_child("retracted", ns::RETRACT) && has_content(&without_signals(message))
+}
+
+/// True if apps show a stored message or tombstone by itself, and not as a part of another message.
+fn is_shown(message: &Stanza) -> bool {
+    let is_about_another = matches!(
+        MessageRelation::of(message).kind,
+        MessageKind::Marker | MessageKind::Receipt | MessageKind::Reaction | MessageKind::Retraction
+    );
+    !is_about_another && has_content(&without_signals(message))
+}
+
+/// The tombstone of a stored message: its author, its id, its place in the log, and the element `retracted`. Apps show
+/// that element as a removed message, so it is left out where they have shown none.
 pub(super) fn tombstone(message: &Stanza, retracted: &Element) -> Stanza {
     let mut stanza = Stanza::message(MessageType::Groupchat);
     stanza.set_from(message.from().cloned());
@@ -401,7 +418,9 @@ pub(super) fn tombstone(message: &Stanza, retracted: &Element) -> Stanza {
     if let Some(author) = message.child("occupant-id", ns::OCCUPANT_ID) {
         stanza.push(&author);
     }
-    stanza.push(retracted);
+    if is_shown(message) {
+        stanza.push(retracted);
+    }
     if let Some(previous) = PreviousMessageId::from_stanza(message) {
         stanza.push(&previous.to_element());
     }

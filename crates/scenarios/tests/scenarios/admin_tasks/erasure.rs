@@ -4,7 +4,7 @@ use super::{ALICE, BOB, ROOM, configures, enters, writes};
 use stentor_engine::{Collection, EntityEvent, EntityKey, LogId, RequestId, StoreQuery};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
-use stentor_entity_core::admin_tasks::purge::has_rows;
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult, has_rows};
 use stentor_scenarios::Scenario;
 use stentor_xmpp::BareJid;
 
@@ -82,6 +82,38 @@ fn room_keeps_anonymous_tombstones_with_and_without_archive() {
         let got = scenario.take(BOB).concat();
         assert!(got.contains("text of honest") && !got.contains("vera"), "{got}");
     }
+}
+
+#[test]
+fn erased_markers_and_reactions_do_not_become_removed_messages() {
+    let mut scenario = Scenario::archiving();
+    scenario.come_online(&[ALICE, VERA]);
+    enters(&mut scenario, ALICE);
+    enters(&mut scenario, VERA);
+    writes(&mut scenario, VERA, ROOM, "own");
+    for content in [
+        "<displayed xmlns='urn:xmpp:chat-markers:0' id='vera'/>",
+        "<received xmlns='urn:xmpp:receipts' id='vera'/>",
+        "<reactions xmlns='urn:xmpp:reactions:0' id='x'><reaction>vera</reaction></reactions>",
+        "<retract xmlns='urn:xmpp:message-retract:1' id='x'/><body>vera has retracted a message</body>",
+    ] {
+        scenario.sends(VERA, &format!("<message to='{ROOM}' type='groupchat' id='m'>{content}</message>"));
+    }
+    let entries = scenario.log_of_room(ROOM).len();
+    // An erasure begins with a purge, and can be interrupted after it.
+    let purges = |scenario: &mut Scenario| {
+        let sender = ACCOUNT.to_owned();
+        let purge = PurgeCommand { sender, since: 0, before: None, retractions: 0, is_dry: false };
+        scenario.admin_command::<PurgeResult>(ROOM, AdminCommand::Purge(purge)).unwrap().archived
+    };
+    let counts = [purges(&mut scenario), purges(&mut scenario)];
+    erases(&mut scenario, ROOM);
+    let log = scenario.log_of_room(ROOM);
+    assert_eq!((log.len(), log.concat().matches("<retracted").count()), (entries, 1), "{log:#?}");
+    assert!(!log.concat().contains("vera"), "{log:#?}");
+    assert_eq!(counts, [3, 0]);
+    erases(&mut scenario, ROOM);
+    assert_eq!(scenario.log_of_room(ROOM), log, "a repeat");
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! The chat of a subscribed room returns to the list when a temporary condition ends.
 
 use super::subscribers::{chats, logs_in, new_scenario, request, speaks, texts};
-use super::{A, B, R};
+use super::{A, B, C, R, join};
 use stentor_engine::EntityCommand;
 use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount};
@@ -125,4 +126,27 @@ fn scripts_decide_after_the_ban_and_do_not_lift_it() {
     scenario.installs_script(ScriptHook::RoomEnter, |_| Ok(serde_json::Value::Null));
     scenario.advance_time(120);
     assert_eq!(texts(&mut scenario, B), "[3]");
+}
+
+#[test]
+fn erased_marker_and_reaction_are_neither_listed_nor_delivered() {
+    let mut scenario = half_read();
+    scenario.closes(B);
+    scenario.come_online(&[C]);
+    scenario.sends(C, &join("carol"));
+    for content in [
+        "<displayed xmlns='urn:xmpp:chat-markers:0' id='x'/>",
+        "<reactions xmlns='urn:xmpp:reactions:0' id='x'/>",
+    ] {
+        scenario.sends(C, &format!("<message to='{R}' type='groupchat' id='erased'>{content}</message>"));
+    }
+    let erasure = ErasureCommand { person: "carol@a.example".to_owned(), before: None };
+    scenario.admin_command::<ErasureResult>(R, AdminCommand::Erase(erasure));
+    assert_eq!(scenario.log_of_room(R).concat().matches("id='erased'").count(), 2);
+    scenario.clear();
+    logs_in(&mut scenario, B);
+    scenario.advance_time(10);
+    let got = scenario.take(B).concat();
+    assert!(!got.contains("erased"), "{got}");
+    assert_eq!(chats(&mut scenario), [format!("{R} 2 1")]);
 }
