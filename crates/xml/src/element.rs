@@ -4,7 +4,7 @@ mod build;
 mod write;
 
 use crate::framer::{Framer, XmlFrame};
-use crate::{XmlError, XmlLimits};
+use crate::{XMLNS_NS, XmlError, XmlLimits};
 pub use build::ElementBuilder;
 
 /// A range of an element's text.
@@ -209,7 +209,13 @@ impl<'a> ElementRef<'a> {
     }
 
     /// Its attributes.
-    pub fn attributes(self) -> impl ExactSizeIterator<Item = Attribute<'a>> + use<'a> {
+    pub fn attributes(self) -> impl Iterator<Item = Attribute<'a>> + use<'a> {
+        self.attributes_and_declarations().filter(|attribute| attribute.namespace != XMLNS_NS)
+    }
+
+    /// Its attributes, and the declarations of the prefixes in their values. A declaration has the namespace
+    /// [`XMLNS_NS`], and its prefix as its name.
+    fn attributes_and_declarations(self) -> impl Iterator<Item = Attribute<'a>> + use<'a> {
         let element = self.element;
         let range = self.data().attributes;
         let attributes = element.attributes.get(range.start as usize..range.end as usize).unwrap_or_default();
@@ -292,7 +298,7 @@ impl PartialEq for Element {
             a.data().is_text == b.data().is_text
                 && a.data().end == b.data().end
                 && a.is(b.name(), b.namespace())
-                && a.attributes().len() == b.attributes().len()
+                && a.attributes().count() == b.attributes().count()
                 && a.attributes().all(|x| b.attributes().any(|y| x == y))
         };
         self.nodes.len() == other.nodes.len() && (0..self.nodes.len()).all(is_same)

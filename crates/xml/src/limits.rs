@@ -72,6 +72,9 @@ impl Default for XmlLimits {
 pub(crate) const REFERENCE_BYTES_MAX: usize = 16;
 /// Bytes of an XML declaration. Common ones have less than 60.
 pub(crate) const DECLARATION_BYTES_MAX: usize = 256;
+/// Bytes of the declarations that one tree keeps for prefixes in the values of attributes. Each is repeated wherever it
+/// is used, so a long one could multiply the size of a stanza. This is enough for thousands of typed elements.
+pub(crate) const VALUE_DECLARATIONS_BYTES_MAX: usize = 256 * 1024;
 /// Scratch buffers in the pool of a thread.
 pub(crate) const POOL_MAX: usize = 16;
 /// The largest scratch buffer that is pooled, in bytes. Larger ones are freed.

@@ -1,7 +1,8 @@
 //! Builds elements from validated text, from nodes, and in code.
 
 use super::{AttributeData, Element, ElementRef, NodeData, TextRange};
-use crate::{XML_NS, char_class, unescape};
+use crate::limits::VALUE_DECLARATIONS_BYTES_MAX;
+use crate::{XML_NS, XMLNS_NS, char_class, unescape};
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::name::{Prefix, PrefixDeclaration};
@@ -190,7 +191,9 @@ impl TreeBuilder {
         let Some(&opened) = self.open.last() else { return };
         let element_ref = ElementRef { element: &self.element, index: opened };
         let range = element_ref.data().attributes;
-        let same = element_ref.attributes().position(|a| a.name == name && a.namespace == namespace);
+        let same = element_ref
+            .attributes_and_declarations()
+            .position(|a| a.name == name && a.namespace == namespace);
         if let Some(position) = same {
             let value = self.store_text(value);
             self.is_in_text = false;
@@ -229,7 +232,7 @@ impl TreeBuilder {
                 continue;
             }
             self.open(element_ref.name(), element_ref.namespace());
-            for attribute in element_ref.attributes() {
+            for attribute in element_ref.attributes_and_declarations() {
                 self.add_attribute(attribute.namespace, attribute.name, attribute.value);
             }
             ends.push(element_ref.data().end as usize);
@@ -262,7 +265,7 @@ impl Element {
         let mut scope = NamespaceScope::default();
         let mut builder = TreeBuilder::default();
         for (prefix, namespace) in outer {
-            scope.declarations.push((builder.store_text(prefix), builder.store_text(namespace)));
+            scope.declare(prefix, namespace, &mut builder);
         }
         let mut reader = Reader::from_str(xml);
         // The scanner has compared the end tags already.
@@ -294,9 +297,23 @@ struct NamespaceScope {
     declarations: Vec<(TextRange, TextRange)>,
     /// For each open element, the number of declarations around it.
     outer_declaration_counts: Vec<usize>,
+    /// True once a prefix was declared. Until then, no value is searched for one.
+    has_prefixes: bool,
+    /// The size of the declarations that were kept for values.
+    kept_bytes: usize,
+}
+
+/// True for a prefix that has a meaning only with a declaration.
+fn needs_declaration(prefix: &str) -> bool {
+    !matches!(prefix, "" | "xml")
 }
 
 impl NamespaceScope {
+    fn declare(&mut self, prefix: &str, namespace: &str, builder: &mut TreeBuilder) {
+        self.has_prefixes |= needs_declaration(prefix);
+        self.declarations.push((builder.store_text(prefix), builder.store_text(namespace)));
+    }
+
     fn open(&mut self, start: &BytesStart<'_>, builder: &mut TreeBuilder) {
         self.outer_declaration_counts.push(self.declarations.len());
         let mut attributes = start.attributes();
@@ -307,8 +324,7 @@ impl NamespaceScope {
                 Some(PrefixDeclaration::Named(prefix)) => prefix,
                 None => continue,
             };
-            let namespace = builder.store_text(&unescape::attribute(&attribute.value));
-            self.declarations.push((builder.store_text(prefix), namespace));
+            self.declare(prefix, &unescape::attribute(&attribute.value), builder);
         }
         let (name, prefix) = start.name().decompose();
         let namespace = self.resolve(prefix.map_or("", Prefix::into_inner), builder);
@@ -318,6 +334,32 @@ impl NamespaceScope {
             let namespace =
                 prefix.map(|prefix| self.resolve(prefix.into_inner(), builder)).unwrap_or_default();
             builder.add_attribute_in(namespace, name.into_inner(), &unescape::attribute(&attribute.value));
+        }
+        if self.has_prefixes {
+            self.keep_declarations_for_values(builder);
+        }
+    }
+
+    /// Keeps the declaration of each prefix in a value of the open element, as in `xsi:type='p:T'`. It is kept at that
+    /// element, which may be copied without its ancestors.
+    fn keep_declarations_for_values(&mut self, builder: &mut TreeBuilder) {
+        let Some(&opened) = builder.open.last() else { return };
+        let mut kept: Vec<(String, String)> = Vec::new();
+        let attributes = ElementRef { element: &builder.element, index: opened }.attributes();
+        for word in attributes.flat_map(|attribute| attribute.value.split_ascii_whitespace()) {
+            let Some((prefix, _)) = word.split_once(':') else { continue };
+            if !needs_declaration(prefix) || kept.iter().any(|(other, _)| other == prefix) {
+                continue;
+            }
+            let namespace = builder.element.str(self.resolve(prefix, builder));
+            let kept_bytes = self.kept_bytes + " xmlns:=''".len() + prefix.len() + namespace.len();
+            if !namespace.is_empty() && kept_bytes <= VALUE_DECLARATIONS_BYTES_MAX {
+                self.kept_bytes = kept_bytes;
+                kept.push((prefix.to_owned(), namespace.to_owned()));
+            }
+        }
+        for (prefix, namespace) in kept {
+            builder.add_attribute(XMLNS_NS, &prefix, &namespace);
         }
     }
 

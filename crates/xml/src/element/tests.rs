@@ -28,6 +28,38 @@ fn element_is_written_with_correct_namespaces() {
 }
 
 #[test]
+fn prefix_in_the_value_of_an_attribute_stays_declared() {
+    let check = |xml: &str, expected: &str| {
+        let element = Element::parse(xml, "jabber:client").expect(xml);
+        let payload = element.children().next().expect("a child").to_element();
+        assert_eq!(written(&payload), expected, "{xml}");
+        let again = Element::parse(expected, "jabber:client").expect(expected);
+        assert_eq!(written(&again), expected, "{xml}");
+        assert!(payload.root().attributes().all(|attribute| attribute.namespace != XMLNS_NS));
+    };
+    check(
+        "<i xmlns:p='y'><a xmlns:xsi='x' xsi:type='p:T'/></i>",
+        "<a xmlns:ns0='x' ns0:type='p:T' xmlns:p='y'/>",
+    );
+    check(
+        "<i xmlns:p='y' xmlns:q='z'><a b='p:T' c=' p:U q:V'><d xmlns:p='w' e='p:T'/></a></i>",
+        "<a b='p:T' c=' p:U q:V' xmlns:p='y' xmlns:q='z'><d e='p:T' xmlns:p='w'/></a>",
+    );
+    check(
+        "<i xmlns:ns0='y'><a xmlns:xsi='x' xsi:type='ns0:T'/></i>",
+        "<a xmlns:ns0_='x' ns0_:type='ns0:T' xmlns:ns0='y'/>",
+    );
+    check("<i xmlns:p='y'><a b='q:T' c='xml:T' d=':p' e='p'/></i>", "<a b='q:T' c='xml:T' d=':p' e='p'/>");
+}
+
+#[test]
+fn declarations_for_values_do_not_multiply_the_size() {
+    let xml = format!("<a xmlns:p='{}'>{}</a>", "y".repeat(100_000), "<b c='p:T'/>".repeat(100));
+    let element = Element::parse(&xml, "jabber:client").expect("an element");
+    assert!(written(&element).len() < 3 * xml.len());
+}
+
+#[test]
 fn element_can_be_built() {
     let inner = Element::parse("<i xmlns='y' z='1'>t<j/></i>", "").expect("an element");
     let element = ElementBuilder::new("a", "x")

@@ -1,7 +1,7 @@
 //! Writes elements. Every namespace is declared where it begins.
 
 use super::{Element, ElementRef};
-use crate::{XML_NS, escape_attribute, escape_text};
+use crate::{XML_NS, XMLNS_NS, escape_attribute, escape_text};
 
 /// An element whose end tag must still be written.
 struct PendingEndTag<'a> {
@@ -61,16 +61,30 @@ impl ElementRef<'_> {
         if !is_xml && self.namespace() != default_ns {
             write_attribute("xmlns", self.namespace(), out);
         }
-        for (position, attribute) in self.attributes().enumerate() {
+        for (position, attribute) in self.attributes_and_declarations().enumerate() {
             match attribute.namespace {
                 "" => write_attribute(attribute.name, attribute.value, out),
                 XML_NS => write_attribute(&format!("xml:{}", attribute.name), attribute.value, out),
+                XMLNS_NS => write_attribute(&format!("xmlns:{}", attribute.name), attribute.value, out),
                 namespace => {
-                    write_attribute(&format!("xmlns:ns{position}"), namespace, out);
-                    write_attribute(&format!("ns{position}:{}", attribute.name), attribute.value, out);
+                    let prefix = self.unused_prefix(position);
+                    write_attribute(&format!("xmlns:{prefix}"), namespace, out);
+                    write_attribute(&format!("{prefix}:{}", attribute.name), attribute.value, out);
                 }
             }
         }
+    }
+
+    /// The prefix for the attribute at this position. It differs from those that the element declares for its values.
+    fn unused_prefix(self, position: usize) -> String {
+        let mut prefix = format!("ns{position}");
+        while self
+            .attributes_and_declarations()
+            .any(|other| other.namespace == XMLNS_NS && other.name == prefix)
+        {
+            prefix.push('_');
+        }
+        prefix
     }
 }
 
