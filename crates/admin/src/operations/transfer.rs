@@ -78,6 +78,9 @@ pub struct Describe {
 pub struct DomainImportSettings {
     /// `accounts`, `rooms` or `nodes`. `null` if it is not served.
     pub role: Option<String>,
+    /// The domain of accounts to which it belongs. `null` if it is not served.
+    #[serde(default)]
+    pub host: Option<String>,
     /// The name of the profile that has its settings. `null` unless it belongs to a stored domain.
     pub profile: Option<String>,
     /// Days for which messages are archived. Zero means forever, and `null` not at all.
@@ -131,6 +134,7 @@ impl Operation for Describe {
             };
         Ok(DomainImportSettings {
             role: role.map(Into::into),
+            host: context.host_of(&self.domain),
             profile,
             archive_days,
             hashes: mechanisms

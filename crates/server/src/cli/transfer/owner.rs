@@ -151,7 +151,7 @@ impl<'a> ImportRun<'a> {
             }
             OwnerDiff::Removed(batch, reason) => {
                 match self.is_dry_run
-                    || self.send_batch(owner, (&batch, None), ImportProgress::Stored(0))?.0
+                    || self.send_batch(owner, domain, (&batch, None), ImportProgress::Stored(0))?.0
                         != ImportProgress::Exists
                 {
                     true => self.summary.lock().report.record_changed(owner, reason),
@@ -202,7 +202,7 @@ impl<'a> ImportRun<'a> {
             }
             if domain.is_served && !(self.is_dry_run && import.is_some()) {
                 (progress, is_accepted_without_warnings) =
-                    self.send_batch(owner, (&written.batch, json), progress)?;
+                    self.send_batch(owner, domain, (&written.batch, json), progress)?;
             }
             if progress == ImportProgress::Exists {
                 let exists = "all of its data: it already exists here, and was not changed";
@@ -263,6 +263,7 @@ impl<'a> ImportRun<'a> {
     fn send_batch(
         &self,
         owner: &TransferOwner,
+        domain: &SourceDomain,
         (batch, written): (&ImportBatch, Option<String>),
         progress: ImportProgress,
     ) -> Result<(ImportProgress, bool), CliError> {
@@ -279,7 +280,7 @@ impl<'a> ImportRun<'a> {
             _ => return Ok((progress, false)),
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
-        let is_continued = self.is_dry_run || !self.begins_audit_entry(owner);
+        let is_continued = self.is_dry_run || !self.begins_audit_entry(owner, domain);
         match call_json(self.cli_session, &transfer::Import { json, written, is_continued })? {
             (ImportProgress::Stored(stored), _)
                 if !self.is_dry_run && (batch.is_last || stored <= batch.from) =>
@@ -290,12 +291,11 @@ impl<'a> ImportRun<'a> {
         }
     }
 
-    /// True for the first batch of the import, and for the first of each further domain of accounts. The entry of such a
-    /// domain stands for its rooms and nodes too.
-    fn begins_audit_entry(&self, owner: &TransferOwner) -> bool {
-        let is_at_service = matches!(owner, TransferOwner::Room(_) | TransferOwner::Node { .. });
-        let mut audited = self.audited_domains.lock();
-        (audited.is_empty() || !is_at_service) && audited.insert(owner.domain().to_owned())
+    /// True for the first batch of each domain of accounts, with its rooms and nodes.
+    fn begins_audit_entry(&self, owner: &TransferOwner, domain: &SourceDomain) -> bool {
+        // A server of 0.4.0 names no host.
+        let host = domain.facts.host.as_deref().unwrap_or(owner.domain());
+        self.audited_domains.lock().insert(host.to_owned())
     }
 
     /// Counts the imported records, and reports those that were omitted or changed.

@@ -41,6 +41,21 @@ fn audit_log_of_a_domain_has_its_imports_and_exports() {
 }
 
 #[test]
+fn import_has_one_audit_entry_for_each_domain_with_or_without_its_accounts() {
+    let room = "return { _data = { persistent = true } }";
+    let rooms = [("rooms%2eexample%2eorg/config/a.dat", room), ("rooms%2eacme%2etest/config/b.dat", room)];
+    for accounts in [&[][..], &FILES] {
+        let server = start("");
+        run(&server, "import", &[], &folder_with(&server, &[accounts, &rooms].concat()));
+        for domain in ["example.org", "acme.test"] {
+            let log = server.run_json(&["audit", "--domain", domain, "--operation", "transfer.import"]);
+            assert_eq!(log.as_array().unwrap().len(), 1, "{domain}: {log}");
+        }
+        stop(server);
+    }
+}
+
+#[test]
 fn domain_with_a_login_provider_needs_no_other_mechanisms() {
     let login =
         "mechanisms = ['SCRAM-SHA-256']\nlogin.provider = 'jwt'\nlogin.jwt.secret_file = 'login.secret'\n";
