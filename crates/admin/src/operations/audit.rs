@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use stentor_engine::{LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::registry;
 
+use super::domains;
 use crate::audit::{AuditEvent, AuditOutcome, AuditRecord, index};
 use crate::cli::{CliError, CliSession, command_name, table};
 use crate::inputs::DomainInput;
@@ -89,8 +90,11 @@ impl Operation for List {
         let batch = if is_filtered { CONTROL_PAGE_ENTRIES_MAX } else { limit } + 1;
         let entry = |row: &LogRow| {
             let AuditRecord { at, event, .. } = decode("audit log", &row.value)?;
-            // A tenant does not see the entries of an earlier one with the same domain.
-            let is_visible = !context.is_domain_removed_since(caller.domain.as_deref(), at);
+            // A tenant sees neither the entries of an earlier one with the same domain, nor failed attempts to add it.
+            let is_failed_addition =
+                event.operation == domains::Add::METADATA.name && event.outcome == AuditOutcome::Failed;
+            let is_visible = caller.domain.is_none()
+                || !is_failed_addition && !context.is_domain_removed_since(caller.domain.as_deref(), at);
             (is_visible && self.matches(&event)).then(|| AuditEntry {
                 id: row.id.0,
                 time: AdminContext::timestamp(at),

@@ -65,7 +65,7 @@ impl Operation for Add {
 
     fn target(&self) -> OperationTarget {
         if let [domain] = self.domains.as_slice() {
-            return domain_target(domain);
+            return domain_target(domain).with_audited_domain(AuditedDomain::Named(domain.0.clone()));
         }
         let names: Vec<_> = self.domains.iter().map(|domain| domain.as_str()).collect();
         OperationTarget::server().detail(names.join(", "))
@@ -340,10 +340,11 @@ impl Operation for Remove {
     }
 }
 
-/// The target of a change to one domain. It needs rights for the whole server, and is in the domain's audit log.
+/// The target of a change to one domain. It needs rights for the whole server, and is in the domain's audit log if
+/// the domain exists.
 fn domain_target(domain: &DomainInput) -> OperationTarget {
     OperationTarget::server()
-        .with_audited_domain(AuditedDomain::Named(domain.0.clone()))
+        .with_audited_domain(AuditedDomain::HostOf(domain.0.clone()))
         .detail(domain.0.clone())
 }
 

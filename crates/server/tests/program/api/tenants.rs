@@ -7,7 +7,7 @@ use stentor_admin::limits::CONCURRENT_CALLS_MAX;
 use stentor_testkit::checked::wait_for;
 use stentor_testkit::mock_service::MockService;
 
-use super::{ApiFixture, JULIET, ROMEO, connect, request};
+use super::{ApiFixture, JULIET, ROMEO, column, connect, request};
 use crate::providers;
 
 const ANN: &str = "ann@example.net";
@@ -72,5 +72,27 @@ fn tenant_learns_nothing_of_others() {
     let mut guesses = (0..1_000).map(|_| call("check.login", json!({ "jid": ANN, "password": "guess" })));
     let refusal = guesses.find(|(status, _)| *status != 200).expect("a refusal").1;
     assert!(refusal["error"].as_str().unwrap().contains("too many login attempts"), "{refusal}");
+    api.stop();
+}
+
+#[test]
+fn tenant_does_not_see_failed_operations_from_before_its_domain_existed() {
+    let api = ApiFixture::start(&[]);
+    crate::domains::change_file(&api.server, |text| text + crate::domains::PROFILE);
+    api.run("reload");
+    for (operation, input) in [
+        ("domain.add", json!({ "domains": ["later.example"], "profile": "unknown" })),
+        ("domain.close", json!({ "domain": "later.example" })),
+        ("domain.open", json!({ "domain": "later.example" })),
+        ("domain.remove", json!({ "domain": "later.example" })),
+    ] {
+        assert_eq!(api.call_with_token(&api.token, operation, &input).0, 404, "{operation}");
+    }
+    crate::domains::add(&api.server, "later.example", "");
+    let token = api.token("--role administer --domain later.example");
+    let own = api.call_with_token(&token, "audit", &json!({})).1;
+    assert_eq!(column(&own, "operation"), ["token.create", "domain.add"]);
+    let all = api.call("audit", json!({ "about": "later.example", "operation": "domain" }));
+    assert_eq!(column(&all, "outcome"), ["done", "failed", "failed", "failed", "failed"]);
     api.stop();
 }
