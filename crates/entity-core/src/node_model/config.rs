@@ -322,9 +322,14 @@ impl NodeConfig {
         Ok(config)
     }
 
-    /// The values of all options that have any.
+    /// The values of all options of a service's node that have any. The size of payloads is a number, as in the form.
     pub fn to_values(&self) -> NodeOptionValues {
-        let values = |name| self.values(name).into_iter().map(str::to_owned).collect::<Vec<_>>();
+        let values = |name| match name {
+            "max_payload_size" => {
+                Vec::from_iter(self.payload_max(NodeHost::Service).map(|max| max.to_string()))
+            }
+            _ => self.values(name).into_iter().map(str::to_owned).collect(),
+        };
         let all = OPTIONS.iter().map(|row| (row.0.to_owned(), values(row.0)));
         all.filter(|(_, values)| !values.is_empty()).collect()
     }

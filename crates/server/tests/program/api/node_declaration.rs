@@ -77,6 +77,15 @@ fn backend_declares_reads_and_deletes_a_node() {
 }
 
 #[test]
+fn default_size_of_payloads_is_shown_as_a_number() {
+    let api = start();
+    api.call("node.set", json!({ "node": "van" }));
+    let shown = api.run("node show van");
+    assert!(shown.contains("max_payload_size=196608\n"), "{shown}");
+    api.stop();
+}
+
+#[test]
 fn operator_sees_and_takes_over_the_node_of_a_user() {
     let api = start();
     let mut romeo = api.online(ROMEO);
