@@ -306,7 +306,14 @@ impl Operation for Remove {
                 Done { done: true, warnings }
             }
         };
-        done.warnings.extend(erasure::erase_everywhere(context, caller, jid).await?);
+        let erased = erasure::erase_everywhere(context, caller, jid).await;
+        done.warnings.extend(erased.map_err(|error| ControlError {
+            message: format!(
+                "the account is removed, but not yet erased everywhere, so repeat the erasure: {}",
+                error.message
+            ),
+            ..error
+        })?);
         Ok(done)
     }
 

@@ -277,6 +277,22 @@ fn erasure_completes_an_earlier_deletion_that_has_kept_the_files() {
 }
 
 #[test]
+fn erasure_that_fails_at_the_files_says_that_the_account_is_gone() {
+    let api = ApiFixture::start(WEB);
+    configure_host(&api, "[host.upload]\nkeep_after_deletion = true");
+    api.server.ensure_account(PERSON);
+    // Nobody can list a link to itself.
+    let files = api.server.folder().join("data/uploads/owners").join(PERSON);
+    fs::create_dir_all(files.parent().unwrap()).unwrap();
+    std::os::unix::fs::symlink(&files, &files).unwrap();
+    let (status, text) = super::refusal(&api, &api.token, "user.remove", &erasure());
+    assert!(status == 500 && text.starts_with("the account is removed, but"), "{status} {text}");
+    fs::remove_file(files).unwrap();
+    api.call("user.remove", erasure());
+    api.stop();
+}
+
+#[test]
 fn erasure_refuses_a_name_that_never_had_an_account() {
     let api = ApiFixture::start(&[]);
     assert_eq!(api.call_with_token(&api.token, "user.remove", &erasure()).0, 404);
