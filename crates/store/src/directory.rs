@@ -94,6 +94,11 @@ pub(crate) fn mark_used(directory: &Path) {
     }
 }
 
+/// True if the store in this directory has been opened before.
+pub fn is_used_directory(directory: &Path) -> bool {
+    directory.join(USED).exists()
+}
+
 /// The directory of an open store. It is unlocked when this is dropped.
 #[derive(Debug)]
 pub(crate) struct StoreDirectory {

@@ -97,7 +97,7 @@ pub use backend::{
 };
 pub use commits::{CommitListener, CommitResult};
 pub use compression::fuzz_entry;
-pub use directory::{StoreDirectoryError, has_lost_rows, recorded_damage};
+pub use directory::{StoreDirectoryError, has_lost_rows, is_used_directory, recorded_damage};
 pub use export::{EXPIRY_TIME_RECORD, ExportSummary, StoreExportError, export};
 pub use export_format::StoreSecret;
 pub use format::{FormatLevelError, StoreFormat, check_members, raise_old_store};

@@ -54,8 +54,9 @@ impl StartupState {
 /// dead member with this name has a lease.
 pub(crate) async fn startup_state(config: &Config) -> Result<StartupState, ServeError> {
     if let Some(embedded) = config.store.embedded() {
+        let is_store_used = stentor_store::is_used_directory(&embedded.directory);
         let store = run_blocking(move || level::raise_if_old(Store::open(&embedded)?)).await??;
-        return Ok(StartupState::new(store, secret(&config.data)?, None));
+        return Ok(StartupState::new(store, secret(&config.data, is_store_used)?, None));
     }
     let settings = database_settings(config)?;
     let offered = proposed_secret(&config.data)?;

@@ -12,12 +12,19 @@ use subtle::ConstantTimeEq;
 use super::error::{UnusableFileError, unusable_file};
 
 /// The secret of a server with a store of its own. It is created at the first start.
-pub(super) fn secret(data: &Path) -> Result<StoreSecret, UnusableFileError> {
+pub(super) fn secret(data: &Path, is_store_used: bool) -> Result<StoreSecret, UnusableFileError> {
     let path = data.join(SECRET);
-    let secret = match stored_secret(&path)? {
-        Some(secret) => secret,
-        None => create_secret(&path).map_err(|error| unusable_file(&path, error))?,
-    };
+    if let Some(secret) = stored_secret(&path)? {
+        return Ok(StoreSecret(secret));
+    }
+    let secret = create_secret(&path).map_err(|error| unusable_file(&path, error))?;
+    if is_store_used {
+        tracing::warn!(
+            path = %path.display(),
+            "the server's secret was missing; a new one was made, so device tokens no longer work, and earlier \
+             backups are not listed. Put the old file back and restart, or let users enter their passwords again"
+        );
+    }
     Ok(StoreSecret(secret))
 }
 
@@ -109,7 +116,7 @@ mod tests {
         create_secret(&path).expect("made");
         let kept = stored_secret(&path).expect("readable");
         assert!(kept.is_some());
-        secret(folder.path()).expect("as it is");
+        secret(folder.path(), true).expect("as it is");
         assert_eq!(stored_secret(&path).expect("readable"), kept);
         let open = |mode| fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("set");
         open(0o640);

@@ -124,6 +124,18 @@ fn missing_metadata_is_rebuilt_logged_and_reported() {
 }
 
 #[test]
+fn lost_secret_of_a_used_store_gets_a_warning() {
+    let folder = initialised();
+    let start_warns = || {
+        let server = ServerProcess::start(folder.path());
+        server.log().concat().contains("the server's secret was missing")
+    };
+    assert_eq!([start_warns(), start_warns()], [false, false]);
+    fs::remove_file(folder.path().join("data/secret")).unwrap();
+    assert_eq!([start_warns(), start_warns()], [true, false]);
+}
+
+#[test]
 fn check_reports_a_zeroed_end_of_the_journal_after_a_clean_stop() {
     let folder = initialised();
     let folder = folder.path();
