@@ -114,8 +114,16 @@ impl BackupScheduler {
                 space::available_bytes(folder, config.backups.reserve_bytes),
             ),
         };
+        let is_absent = missing_disk.is_none() && matches!(folder.try_exists(), Ok(false));
         let mut state = self.state.lock();
         let before = state.take().filter(|state| state.folder == folder);
+        if is_absent && before.as_ref().is_some_and(|state| !state.backups.is_empty()) {
+            tracing::warn!(
+                path = %folder.display(),
+                "the folder of the backups has vanished; it is made again, without the earlier backups. Find out \
+                 what has moved or deleted it"
+            );
+        }
         if let Some(error) = &missing_disk
             && before.as_ref().is_none_or(|state| state.missing_disk.is_none())
         {
@@ -196,6 +204,8 @@ impl AdminContext {
         if let Some(advice) = disk::missing_disk(&writer.folder, &config.data) {
             return Err(advice);
         }
+        // This notices a vanished folder before the writer makes it again. The writer reports any error.
+        let _ = self.backups.scan(&writer.folder, config);
         let guard = |bytes| {
             if *self.phase.borrow() != ServerPhase::Running {
                 return Err(io::Error::other("the server is stopping"));

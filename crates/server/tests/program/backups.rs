@@ -257,6 +257,22 @@ fn missing_disk_is_reported_and_nothing_is_written_below_its_mount_point() {
 }
 
 #[test]
+fn vanished_folder_of_backups_gets_one_warning() {
+    let parent = tempfile::tempdir().unwrap();
+    let folder = parent.path().join("backups");
+    let server = CheckedServer::start(&[]);
+    configure(&server, &folder, SMALL_RESERVE);
+    wait_for_backups(&server, 1);
+    fs::rename(&folder, parent.path().join("moved")).unwrap();
+    // The schedule may be faster, and then this is refused.
+    server.command(&["backups", "create"]);
+    let count = |text: &str| server.log().concat().matches(text).count();
+    wait_for("the next backup", || count("made a backup") >= 2);
+    assert_eq!(count("the folder of the backups has vanished"), 1);
+    stop(server);
+}
+
+#[test]
 fn server_deletes_only_its_own_oldest_backups() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
