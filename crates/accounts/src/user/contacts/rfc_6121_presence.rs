@@ -39,6 +39,7 @@ impl User {
         self.record_online(now, index, is_initial, effects);
         self.broadcast(&stanza, effects);
         if is_initial {
+            self.record_first_presence(now, effects);
             self.emit(now, AccountFact::PresenceBroadcast(&stanza), effects);
             self.emit(now, AccountFact::ProbingContacts, effects);
             self.probe_contacts(index, effects);

@@ -39,10 +39,21 @@ impl User {
         if self.hosts.limits.offline_messages_max < WAITING_MIN || !self.has_archive() {
             return false;
         }
-        let is_unused = self.last_activity.is_none() && self.resources.is_empty();
+        self.inbox.has_backend || self.resources.is_empty() && self.is_unused_with_webhook()
+    }
+
+    /// True if no use of the account is recorded, and a webhook gets its messages.
+    fn is_unused_with_webhook(&self) -> bool {
         let kinds = [WebhookEventKind::MessageReceived, WebhookEventKind::MessageOffline];
-        self.inbox.has_backend
-            || is_unused && kinds.into_iter().any(|kind| self.hosts.has_webhook(kind, self.jid.domain()))
+        self.last_activity.is_none()
+            && kinds.into_iter().any(|kind| self.hosts.has_webhook(kind, self.jid.domain()))
+    }
+
+    /// Records the first presence ever of an account that would count as unused after a crash, which stores no logout.
+    pub(crate) fn record_first_presence(&mut self, now: Now, effects: &mut Effects) {
+        if self.is_unused_with_webhook() {
+            self.put_last_activity(now.unix, "", effects);
+        }
     }
 
     /// Makes room for a message if a backend serves the account, and returns whether there is room. After

@@ -83,6 +83,19 @@ fn webhook_keeps_only_an_unused_account_from_filling_up() {
 }
 
 #[test]
+fn account_whose_only_session_ended_by_a_crash_has_been_online() {
+    let mut scenario = Scenario::archiving();
+    scenario.has_webhooks(&[webhook("backend", &[WebhookEventKind::MessageOffline])]);
+    let mut scenario = with_shop(scenario);
+    scenario.connects(CLIENT);
+    scenario.sends(CLIENT, "<presence/>");
+    scenario.restarts();
+    scenario.clients.clear();
+    scenario.come_online(&[ANN]);
+    assert_eq!(refused(&mut scenario, QUOTA + 1, TEXT), 1);
+}
+
+#[test]
 fn errors_for_the_backend_keep_no_message_out() {
     let mut scenario = Scenario::archiving();
     scenario.hosts_mut().limits.outbox_max = 10;
