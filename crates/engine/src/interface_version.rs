@@ -22,8 +22,13 @@ impl InterfaceVersion {
     /// The version for new programs.
     pub const NEWEST: Self = Self::V0_4;
     /// The name of each release in scripts and settings, with its version.
-    pub const NAMED: &[(&str, Self)] =
-        &[("0.1", Self::V0_1), ("0.2", Self::V0_2), ("0.3", Self::V0_3), ("0.4", Self::V0_4), ("0.5", Self::V0_4)];
+    pub const NAMED: &[(&str, Self)] = &[
+        ("0.1", Self::V0_1),
+        ("0.2", Self::V0_2),
+        ("0.3", Self::V0_3),
+        ("0.4", Self::V0_4),
+        ("0.5", Self::V0_4),
+    ];
 
     /// The version of the release with this name.
     pub fn from_name(name: &str) -> Option<Self> {
