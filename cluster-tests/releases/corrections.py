@@ -42,6 +42,13 @@ def was_never_delivered(match: re.Match[str], results: list[Any]) -> bool:
     return f'"{match["text"]}"' not in json.dumps(received)
 
 
+def was_never_reported(match: re.Match[str], results: list[Any]) -> bool:
+    """Otherwise the further event is a duplicate."""
+    events = [event for result in results for event in result.get("events", [])]
+    missed = [event["data"] for event in events if event["type"] == "room.message.missed"]
+    return all((data["account"], data["body"]) != (match["account"], match["text"]) for data in missed)
+
+
 CORRECTIONS = [
     Correction(
         "a ban is known as one, also without a reason",
@@ -62,6 +69,20 @@ CORRECTIONS = [
         after=[r"type='(chat|groupchat)'><body>|message\.send|stanza\.send"] * 2,
         lines=[r'^app.* > (?P<device>\w+/[\w-]+): further \{"<": "message", .*"#": "(?P<text>text\d+)", "<": "body"'],
         holds=was_never_delivered),
+    Correction(
+        "a marker that a reply has crossed is delivered",
+        "docs/promise.md", "Each message reaches at least one of the recipient's clients",
+        after=[r"mark as read", r"type='chat'><body>|message\.send|stanza\.send"],
+        lines=[r'^app.* > (?P<device>\w+/[\w-]+): further \{"<": "message", .*"@id": "(?P<text>step\d+)"'
+               r".*chat-markers:0\}displayed"],
+        holds=was_never_delivered),
+    Correction(
+        "a room's message that a reply has crossed, and that no device has received, is reported as missed",
+        "docs/webhooks.md", "an occupant who has lost the connection, does not acknowledge the message",
+        after=[r"type='groupchat'><body>|message\.send|stanza\.send"] * 2,
+        lines=[r'^app.* > events: further \{"data": \{"account": "(?P<account>[^"]+)".*"body": "(?P<text>text\d+)"'
+               r'.*"type": "room\.message\.missed"'],
+        holds=was_never_reported),
     Correction(
         "the id of a push registration belongs to one device token",
         "docs/app-push.md", "It works for as long as the registration exists.",
@@ -118,10 +139,23 @@ CORRECTIONS = [
                r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
         holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
     Correction(
+        "an offline member gets the notice of a group's room before that of its end",
+        "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
+        after=[r'"group\.(create|change|change-many)".*"room": true',
+               r'"group\.(change|change-many)".*"no_room": true'],
+        # The comparison pairs the new notice with the only one of the release.
+        lines=[r'muc#user\}x > item > @affiliation: was "none", is "member"$',
+               r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "none", .*"@code": "101"']),
+    Correction(
         "the notices of a group's room have the group's name",
         "docs/groups.md", "`--name` sets the name that users see",
         after=[r'"group\.(create|change)".*"name"'],
         lines=[r'> body( > #)?: was "<sentence>", is "<sentence> text\d+"$']),
+    Correction(
+        "a further common group does not replace the name from group.add",
+        "docs/groups.md", "`--name` sets the name under which the other members see it.",
+        after=[r'"group\.add".*"name": "text', r'"group\.(create|add)"'],
+        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$']),
     Correction(
         "a contact that the server has added has an administrator's name, or else the current one of its profile",
         "docs/accounts.md", "The user's contacts are notified of the change.",
