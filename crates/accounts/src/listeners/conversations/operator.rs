@@ -34,6 +34,10 @@ pub(super) fn handle_read(
         view.record_backend_use();
         if up_to.is_none() {
             view.skip_all_messages(&name);
+            // The list may show the room's own messages, such as a mention, in the place of its log.
+            if let Some(listed) = chat.as_ref().filter(|listed| listed.with != name) {
+                view.skip_all_messages(&listed.with);
+            }
         }
         match (chat, up_to) {
             // The list gives this id for a room without a message. What has arrived since stays unread.

@@ -1,6 +1,7 @@
 //! A backend reads one chat, marks it as read, and mutes it.
 
 use serde_json::{Value, json};
+use stentor_testkit::checked::wait_for;
 
 use super::{ApiFixture, JULIET, ROMEO, ROOM, column};
 
@@ -77,5 +78,27 @@ fn read_mark_and_mute_show_in_the_list_and_survive_a_kill() {
     assert_eq!(column(&list, "muted_until"), [muted["muted_until"].as_str().unwrap()]);
     assert!(api.run(&format!("chat mute {JULIET} {ROMEO} --seconds 0")).contains("not muted"));
     assert_eq!(column(&api.call("chat.list", json!({ "jid": JULIET })), "muted_until"), ["-", "-"]);
+    api.stop();
+}
+
+#[test]
+fn reading_a_room_settles_the_mention_that_is_listed_for_it() {
+    let api = ApiFixture::start(&[("STENTOR__HOST__0__REPLAY_READ_MESSAGES", "false")]);
+    for jid in [JULIET, ROMEO] {
+        api.server.ensure_account(jid);
+    }
+    api.call("room.set", json!({ "room": ROOM, "members": [JULIET, ROMEO] }));
+    let romeo = api.online(ROMEO);
+    // The ban ends the subscription, so that the mention stands for the room in the list.
+    api.call("user.ban", json!({ "jid": ROMEO, "destroy_rooms": false }));
+    let waiting = || api.call("user.show", json!({ "jid": ROMEO }))["offline_messages"].as_u64().unwrap();
+    let before = waiting();
+    let mut juliet = api.online(JULIET);
+    let mention = format!("<reference xmlns='urn:xmpp:reference:0' type='mention' uri='xmpp:{ROMEO}'/>");
+    juliet.send(&format!("<message to='{ROOM}' type='groupchat'><body>look</body>{mention}</message>"));
+    wait_for("the mention waits", || waiting() > before);
+    api.call("chat.read", json!({ "jid": ROMEO, "with": ROOM }));
+    wait_for("the mention is settled", || waiting() <= before);
+    drop((juliet, romeo));
     api.stop();
 }
