@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
 use stentor_entity_core::node_model::address::node_address;
 use stentor_entity_core::node_model::options::{NodeOptionValues, collect_options, field_name};
@@ -78,6 +78,8 @@ impl Operation for Create {
 #[serde(deny_unknown_fields)]
 pub struct Delete {
     /// The owner's address. Without it, the node is deleted whoever owns it
+    #[serde(default, deserialize_with = "deserialize_owner", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "AccountJid")]
     pub jid: Option<AccountJid>,
     /// The node's name
     pub node: String,
@@ -85,6 +87,11 @@ pub struct Delete {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<DomainInput>,
+}
+
+/// Refuses `null` as the owner. A backend whose lookup has found nobody must not delete the node of somebody else.
+fn deserialize_owner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<AccountJid>, D::Error> {
+    AccountJid::deserialize(deserializer).map(Some)
 }
 
 impl Operation for Delete {

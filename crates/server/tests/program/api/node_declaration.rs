@@ -180,3 +180,18 @@ fn token_of_a_domain_reaches_only_its_own_nodes_and_accounts() {
     assert_eq!(status("node.set", json!({ "node": "van", "subscribers": [ANN] })), 200);
     api.stop();
 }
+
+#[test]
+fn null_as_the_owner_deletes_no_node() {
+    let api = start();
+    api.call("node.create", json!({ "jid": JULIET, "node": "van" }));
+    assert_eq!(refusal(&api, &api.token, "node.delete", &json!({ "jid": null, "node": "van" })).0, 400);
+    let (_, description) =
+        api.send_raw("GET /api/v1/openapi.json HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    let body = &description["paths"]["/api/v1/node.delete"]["post"]["requestBody"];
+    let schema = &body["content"]["application/json"]["schema"];
+    assert_eq!(schema["properties"]["jid"]["type"], "string");
+    assert_eq!(schema["required"], json!(["node"]));
+    assert_eq!(api.run("node delete van").trim(), "the node is deleted");
+    api.stop();
+}
