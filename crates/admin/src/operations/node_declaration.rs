@@ -147,11 +147,13 @@ impl Set {
         all
     }
 
-    /// The affiliations for the node. Warns of each address that may be mistyped, also among those to remove.
+    /// The affiliations for the node. Warns of each address that may be mistyped, also among those to remove, and of each
+    /// person whom a sealed domain keeps from the node.
     async fn admitted_people(
         &self,
         context: &AdminContext,
         caller: &Caller,
+        node: &EntityKey,
         warnings: &mut Vec<String>,
     ) -> OperationResult<BTreeMap<String, Option<NodeAffiliation>>> {
         let admitted = self.affiliations().into_iter().map(|(jid, affiliation)| (jid, Some(affiliation)));
@@ -165,6 +167,13 @@ impl Set {
         for ((jid, affiliation), state) in named.into_iter().zip(states) {
             warnings.extend(state.warning(&jid, affiliation));
             if affiliation.is_some() && state != AccountState::Erased {
+                if context.hosts().are_sealed_apart(jid.domain(), node.jid().domain()) {
+                    warnings.push(format!(
+                        "{jid} can neither use this node nor get its notifications, because one of their domains is \
+                         sealed; pass `host` to set a node of {}",
+                        jid.domain()
+                    ));
+                }
                 people.insert(jid.to_string(), affiliation);
             }
         }
@@ -212,7 +221,7 @@ impl Operation for Set {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<DeclaredNode> {
         let node = node_entity(context, caller, self.host.as_ref(), &self.node)?;
         let (options, mut warnings) = parse_options(&self.options)?;
-        let mut people = self.admitted_people(context, caller, &mut warnings).await?;
+        let mut people = self.admitted_people(context, caller, &node, &mut warnings).await?;
         let subscribers = self.subscribers.iter().filter(|jid| people.contains_key(jid.bare()));
         let subscribers = subscribers.map(|jid| Jid::to_string(jid)).collect();
         let (removed, removed_devices): (Vec<_>, Vec<_>) = self.remove.iter().partition(|jid| jid.is_bare());

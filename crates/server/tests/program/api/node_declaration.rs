@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{ApiFixture, JULIET, ROMEO, column, refusal};
+use crate::domains::{PROFILE, add, change_file};
 
 const ANN: &str = "ann@example.net";
 
@@ -193,5 +194,22 @@ fn null_as_the_owner_deletes_no_node() {
     assert_eq!(schema["properties"]["jid"]["type"], "string");
     assert_eq!(schema["required"], json!(["node"]));
     assert_eq!(api.run("node delete van").trim(), "the node is deleted");
+    api.stop();
+}
+
+#[test]
+fn declaration_warns_of_a_person_of_a_sealed_domain() {
+    let api = start();
+    change_file(&api.server, |text| text + PROFILE + "sealed = true\n");
+    api.run("reload");
+    add(&api.server, "customer.example", "--tenant customer");
+    let eve = "eve@customer.example";
+    api.server.ensure_account(eve);
+    let warnings = |input| api.call("node.set", input)["warnings"].clone();
+    let found = warnings(json!({ "node": "van", "subscribers": [eve] })).to_string();
+    assert!(found.contains("sealed") && found.contains("pass `host`"), "{found}");
+    assert_eq!(warnings(json!({ "node": "van", "remove": [eve] })), json!([]));
+    let at_home = json!({ "node": "van", "host": "customer.example", "subscribers": [eve] });
+    assert_eq!(warnings(at_home), json!([]));
     api.stop();
 }
