@@ -66,11 +66,15 @@ pub struct NodeMemberState {
     pub affiliation: String,
     /// The subscribed addresses: that of the account, or those of its devices.
     pub subscriptions: Vec<String>,
+    /// The addresses whose subscriptions wait for an owner's approval. Left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_subscriptions: Vec<String>,
 }
 
 impl From<NodePerson> for NodeMemberState {
-    fn from(NodePerson { jid, affiliation, subscriptions }: NodePerson) -> Self {
-        Self { jid, affiliation: affiliation.map_or("none", NodeAffiliation::name).to_owned(), subscriptions }
+    fn from(NodePerson { jid, affiliation, subscriptions, pending_subscriptions }: NodePerson) -> Self {
+        let affiliation = affiliation.map_or("none", NodeAffiliation::name).to_owned();
+        Self { jid, affiliation, subscriptions, pending_subscriptions }
     }
 }
 
@@ -78,7 +82,8 @@ impl From<NodePerson> for NodeMemberState {
 pub(super) fn member_table(members: &[NodeMemberState]) -> Vec<String> {
     let row = |member: &NodeMemberState| {
         let subscribed = match &member.subscriptions[..] {
-            [] => "no".to_owned(),
+            [] if member.pending_subscriptions.is_empty() => "no".to_owned(),
+            [] => "pending".to_owned(),
             [account] if *account == member.jid => "yes".to_owned(),
             addresses => addresses.join(", "),
         };

@@ -58,6 +58,9 @@ pub struct NodePerson {
     pub affiliation: Option<NodeAffiliation>,
     /// The addresses with an approved subscription.
     pub subscriptions: Vec<String>,
+    /// The addresses whose subscriptions wait for an owner's approval.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_subscriptions: Vec<String>,
 }
 
 /// Asks for the state of a node, with a page of its people.

@@ -95,13 +95,15 @@ impl ServiceNode {
         }
     }
 
-    /// A person's affiliation and approved subscriptions.
+    /// A person's affiliation and subscriptions.
     pub(super) fn describe_person(&self, who: &BareJid) -> NodePerson {
-        let approved = self.subscribers.for_user(who).filter(|(_, subscription)| subscription.is_approved);
+        let (approved, pending): (Vec<_>, Vec<_>) =
+            self.subscribers.for_user(who).partition(|(_, subscription)| subscription.is_approved);
         NodePerson {
             jid: who.to_string(),
             affiliation: self.node.affiliation(who.as_str()),
-            subscriptions: approved.map(|(jid, _)| jid.to_string()).collect(),
+            subscriptions: approved.iter().map(|(jid, _)| jid.to_string()).collect(),
+            pending_subscriptions: pending.iter().map(|(jid, _)| jid.to_string()).collect(),
         }
     }
 

@@ -213,3 +213,16 @@ fn declaration_warns_of_a_person_of_a_sealed_domain() {
     assert_eq!(warnings(at_home), json!([]));
     api.stop();
 }
+
+#[test]
+fn subscription_that_awaits_approval_is_shown_as_pending() {
+    let api = start();
+    api.call("node.create", json!({ "jid": JULIET, "node": "van", "options": ["access_model=authorize"] }));
+    api.call("node.subscribe", json!({ "jid": ROMEO, "node": "van" }));
+    let romeo =
+        json!({ "jid": ROMEO, "affiliation": "none", "subscriptions": [], "pending_subscriptions": [ROMEO] });
+    assert_eq!(api.call("node.show", json!({ "node": "van" }))["members"][1], romeo);
+    let shown = api.run("node show van");
+    assert!(shown.lines().any(|line| line.starts_with(ROMEO) && line.ends_with("pending")), "{shown}");
+    api.stop();
+}
