@@ -133,11 +133,20 @@ impl Operation for Invite {
                 (Some(name), Some(context.administration.invitation_skeleton(&account)))
             }
         };
-        let mut renewed = None;
+        let mut renewed = listed_person(context, &host, name.as_deref()).await?;
         if self.renew {
-            let earlier = listed_person(context, caller, &host, name.as_deref()).await?;
+            // Whoever has the link can join its groups.
+            caller.require_role(&super::groups::Add::METADATA)?;
+            let earlier = renewed.as_ref().ok_or_else(|| {
+                ControlError::not_found(format!(
+                    "no spreadsheet has invited {}@{host}, so there is nothing to renew; create a new invitation",
+                    name.as_deref().unwrap_or_default()
+                ))
+            })?;
             groups.clone_from(&earlier.groups);
-            renewed = Some(earlier);
+        } else {
+            // A valid link reserves the name. An expired one is replaced, so that the person has one entry.
+            renewed = renewed.filter(|earlier| earlier.ends <= AdminContext::now());
         }
         let token = new_token()?;
         let ends = expiry(self.days);
@@ -200,20 +209,16 @@ impl Operation for Invite {
 /// The invitation of the person from a spreadsheet who has this username.
 async fn listed_person(
     context: &AdminContext,
-    caller: &Caller,
     host: &BareJid,
     name: Option<&str>,
-) -> OperationResult<InvitationSummary> {
-    // Whoever has the link can join its groups.
-    caller.require_role(&super::groups::Add::METADATA)?;
+) -> OperationResult<Option<InvitationSummary>> {
+    if name.is_none() {
+        return Ok(None);
+    }
     let jid = BareJid::new(name, host.domain()).map_err(ControlError::bad_request)?;
     let invitations = invited_people::invitations_for(context, &jid).await?;
     let listed = invitations.iter().find(|invitation| invitation.is_of_listed_person());
-    listed.map(StoredInvitation::summary).ok_or_else(|| {
-        ControlError::not_found(format!(
-            "no spreadsheet has invited {jid}, so there is nothing to renew; create a new invitation"
-        ))
-    })
+    Ok(listed.map(StoredInvitation::summary))
 }
 
 /// Refuses a number of days for which no invitation can be valid.

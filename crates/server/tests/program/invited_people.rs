@@ -98,3 +98,18 @@ fn groups_the_search_and_the_erasure_know_an_invited_person() {
     assert_eq!(invited(&run(server, "group show u12@ --invited")), [("Ida Neu", false), ("Mia Roth", false)]);
     console.stop(&[]);
 }
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn new_invitation_replaces_the_expired_one_of_a_spreadsheet() {
+    let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+    apply(&server, "Username,Name,Groups\nida,Ida Neu,U12\n", &[]);
+    let create = "invitation create --name ida --group u12@example.org";
+    assert_fails(&server, create, "reserved");
+    let console = ConsoleFixture::from_server(clock.restart(server, 31));
+    run(&console.server, create);
+    let group = run(&console.server, "group show u12@ --invited");
+    assert_eq!(group["invited"].as_array().unwrap().len(), 1, "{group}");
+    assert_eq!(invited(&group), [("Ida Neu", false)]);
+    console.stop(&[]);
+}
