@@ -3,7 +3,7 @@
 
 use crate::node_model::{address, shards};
 use crate::protocol::InternalElement;
-use crate::protocol::groups::{GroupAccountCreation, GroupMemberRemoval, GroupRoomLoss};
+use crate::protocol::groups::{GroupAccountCreation, GroupMemberChange, GroupMemberRemoval, GroupRoomLoss};
 use crate::protocol::operators::is_for_operator;
 use crate::{DomainRole, Hosts, groups};
 use std::sync::Arc;
@@ -101,8 +101,8 @@ impl Hosts {
     }
 
     /// The entity that handles this stanza. `key` is responsible for the stanza's address. At a publish-subscribe
-    /// service, the node or the shard that the stanza names handles it. The report of a new or removed member goes
-    /// to the host's groups.
+    /// service, the node or the shard that the stanza names handles it. The report of a new, changed or removed member
+    /// goes to the host's groups.
     pub fn handler_key(&self, stanza: &Stanza, key: EntityKey) -> EntityKey {
         match &key {
             EntityKey::Service(service) if self.is_pubsub_service(service.domain()) => {
@@ -112,6 +112,7 @@ impl Hosts {
             EntityKey::User(to)
                 if to.local() == Some(groups::LOCALPART)
                     && (GroupAccountCreation::is_in(stanza)
+                        || GroupMemberChange::is_in(stanza)
                         || GroupMemberRemoval::is_in(stanza)
                         || GroupRoomLoss::is_in(stanza)) =>
             {

@@ -218,6 +218,21 @@ fn new_name_arrives_despite_a_crash() {
 }
 
 #[test]
+fn new_name_reaches_the_group_despite_a_crash() {
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    sets(&mut scenario, "sales", false, &[ANNA, BERT]);
+    scenario.loses_forwards = true;
+    renames(&mut scenario, BERT, "Albert");
+    scenario.restarts();
+    scenario.loses_forwards = false;
+    scenario.come_online(&[ANNA, BERT]);
+    scenario.advance_time(10);
+    assert_eq!(roster(&mut scenario, ANNA), ["bert both Albert SALES"]);
+    let log = scenario.log(BERT).concat();
+    assert!(!log.contains("type='error'"), "{log}");
+}
+
+#[test]
 fn new_names_wait_for_the_end_of_a_block_or_a_restriction() {
     let blocks = |scenario: &mut Scenario, is_on: bool| {
         let verb = if is_on { "block" } else { "unblock" };
