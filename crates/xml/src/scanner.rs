@@ -71,6 +71,7 @@ struct OpenElement {
     bindings: u32,
     /// The index of the declaration with the default namespace around the element.
     default: u32,
+    is_prefixed: bool,
 }
 
 /// The state of one scan. Its vectors keep their memory for the next stanza.
@@ -108,6 +109,8 @@ pub(crate) struct XmlScanner {
     inherited_default: u32,
     inherited_text: usize,
     elements: u32,
+    /// The bytes of the namespaces that a tree repeats because of prefixes.
+    prefixed_bytes: usize,
     /// The index of the current tag's first attribute in the outline.
     attributes: usize,
     /// The index of the current tag's first declaration in the outline.
@@ -159,6 +162,7 @@ impl XmlScanner {
         self.origin = origin;
         self.state = ScannerState::Markup;
         self.elements = 0;
+        self.prefixed_bytes = 0;
         self.attributes = 0;
         self.is_empty_tag = false;
     }

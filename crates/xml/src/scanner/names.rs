@@ -141,10 +141,24 @@ impl XmlScanner {
             let binding = self.find(bytes, prefix)?;
             self.record_use(binding, self.open.len() > 1)
         };
+        // A tree is written without the prefixes of elements, so their children declare the default namespace again.
+        let is_parent_prefixed = || matches!(self.open[..], [.., parent, _] if parent.is_prefixed);
+        if !prefix.is_empty() || self.prefixed_bytes > 0 && is_parent_prefixed() {
+            self.count_prefixed(namespace)?;
+        }
         if self.has_prefixed_attributes {
             self.resolve_attributes(bytes)?;
         }
         Ok(namespace)
+    }
+
+    /// Counts a namespace that a tree repeats because of a prefix.
+    fn count_prefixed(&mut self, namespace: OutlineSpan) -> Result<(), XmlError> {
+        self.prefixed_bytes = self.prefixed_bytes.saturating_add(namespace.end() - namespace.start());
+        if self.prefixed_bytes > self.limits.prefixed_bytes_max() {
+            return Err(XmlError::Limit(XmlLimitKind::PrefixedBytes));
+        }
+        Ok(())
     }
 
     fn resolve_attributes(&mut self, bytes: &[u8]) -> Result<(), XmlError> {
@@ -155,6 +169,7 @@ impl XmlScanner {
             }
             let binding = self.find(bytes, attribute.name.prefix)?;
             let namespace = self.record_use(binding, true);
+            self.count_prefixed(namespace)?;
             let text = &self.outline.text;
             let earlier = self.outline.attributes.get(self.attributes..position).unwrap_or_default();
             // Namespaces in XML 1.0, 6.3: attributes are unique by namespace and local name.

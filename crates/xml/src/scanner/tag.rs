@@ -44,7 +44,12 @@ impl XmlScanner {
             return Err(self.malformed());
         }
         self.target = ScanTarget::End;
-        self.open.push(OpenElement { name: self.parent, bindings: 0, default: self.default });
+        self.open.push(OpenElement {
+            name: self.parent,
+            bindings: 0,
+            default: self.default,
+            is_prefixed: false,
+        });
         Ok(())
     }
 
@@ -63,6 +68,7 @@ impl XmlScanner {
             name,
             bindings: super::names::index(self.bindings),
             default: self.default,
+            is_prefixed: self.colon != 0,
         });
         self.element_name = self.qname();
         self.state = ScannerState::AfterValue;

@@ -328,6 +328,29 @@ fn s014_to_s019_limits_hold_while_reading() {
     }
 }
 
+#[test]
+fn prefixes_cannot_multiply_a_long_namespace() {
+    let stanzas = |namespace: &str| {
+        [
+            format!("<a><b xmlns:p='{namespace}'>{}</b></a>", "<p:c/>".repeat(9_000)),
+            format!("<a><b xmlns:p='{namespace}'>{}</b></a>", "<c p:d=''/>".repeat(9_000)),
+            format!("<a xmlns='{namespace}'><p:b xmlns:p='x'>{}</p:b></a>", "<c/>".repeat(9_000)),
+        ]
+    };
+    let outcome =
+        |stanza: &str| read(&mut Framer::new(XmlLimits::CLIENT), format!("{HEADER}{stanza}").as_bytes());
+    let long = "n".repeat(100_000);
+    for (row, stanza) in stanzas(&long).iter().enumerate() {
+        assert_eq!(outcome(stanza), OverLimit(XmlLimitKind::PrefixedBytes), "row {row}");
+        assert!(Element::parse(stanza, "").is_ok(), "row {row}: stored data stays readable");
+    }
+    for (row, stanza) in stanzas(&"n".repeat(200)).iter().enumerate() {
+        assert_eq!(outcome(&stanza.repeat(2)), Accepted, "row {row}");
+    }
+    let unprefixed = format!("<a xml:lang='en'><b xmlns='{long}'>{}</b></a>", "<c/>".repeat(9_000));
+    assert_eq!(outcome(&unprefixed), Accepted);
+}
+
 const _: () = {
     let before = XmlLimits::BEFORE_AUTHENTICATION;
     let after = XmlLimits::CLIENT;

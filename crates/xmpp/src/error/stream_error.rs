@@ -225,6 +225,9 @@ impl From<stentor_xml::XmlError> for StreamError {
                 XmlLimitKind::Attributes => "too many attributes in one element",
                 XmlLimitKind::Namespaces => "too many namespace declarations in one element",
                 XmlLimitKind::Elements => "too many elements in one stanza",
+                XmlLimitKind::PrefixedBytes => {
+                    "the prefixes in one stanza stand for too many bytes of namespaces"
+                }
             }),
         }
     }

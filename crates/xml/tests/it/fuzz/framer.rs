@@ -3,8 +3,14 @@
 use stentor_xml::{Element, Framer, XmlFrame, XmlLimits};
 
 /// Limits so low that random input exceeds them.
-const LIMITS: XmlLimits =
-    XmlLimits { stanza_bytes_max: 512, depth_max: 6, attributes_max: 4, namespaces_max: 4, elements_max: 12 };
+const LIMITS: XmlLimits = XmlLimits {
+    stanza_bytes_max: 512,
+    depth_max: 6,
+    attributes_max: 4,
+    namespaces_max: 4,
+    elements_max: 12,
+    limits_prefixes: true,
+};
 
 /// Reads the bytes whole, byte by byte, and in two halves. The frames and the error must be the same. Each element
 /// must be within the limits, and must stay the same when it is written and read again.
