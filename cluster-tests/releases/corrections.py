@@ -129,7 +129,9 @@ CORRECTIONS = [
         "a node's form has a number as max_payload_size",
         "docs/nodes.md", "`max_payload_size` | 196,608 | The maximum size of an item in bytes.",
         after=[r"<(configure|default)\b"],
-        lines=[r'> field pubsub#max_payload_size > value > #: was "max", is "\d+"$']),
+        lines=[r'> field pubsub#max_payload_size > value > #: was "max", is "\d+"$',
+               # A PEP node has no limit of its own by default.
+               r'> field pubsub#max_payload_size: lacks value: \[\{"#": "max"']),
     Correction(
         "those with whom a group's room begins are told of it, since some apps have no bookmarks",
         "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",

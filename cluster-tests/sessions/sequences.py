@@ -14,7 +14,7 @@ A call's "source" names earlier calls, whose results supply further fields when 
 import itertools
 import random
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -28,6 +28,8 @@ LENGTH = 60
 # An old and a new phone log in by Bind 2 with the same tag.
 DEVICE_KINDS = ["phone-1", "phone-2", "desk"]
 COMMAND_SHARE = 0.12
+# So many calls are followed by a copy in which a required field is null, as if a variable of the backend were unset.
+NULL_SHARE = 0.08
 
 
 @dataclass(frozen=True)
@@ -185,14 +187,24 @@ class Writer:
         return [*steps, call("group.show", group=GROUPS[0]), call("user.list")]
 
 
-def call(operation: str, **fields: Any) -> Step:
+def call(operation: str, /, **fields: Any) -> Step:
     return {"operation": operation, "fields": fields}
+
+
+def with_null_fields(steps: list[Step], words: Vocabulary, seed: int) -> Iterator[Step]:
+    """The copies are drawn separately, so that they change no other step of a seed."""
+    chance = random.Random(f"null {seed}")
+    for step in steps:
+        yield step
+        if "operation" in step and (required := words.required(step["operation"])) and chance.random() < NULL_SHARE:
+            yield call(step["operation"], **step["fields"] | {chance.choice(required): None})
 
 
 def generate(seed: int, description: Any) -> dict[str, Any]:
     """A sequence for the release with this OpenAPI file. Four seeds in a row have the four setups."""
     is_for_app = seed % 2 == 1
     writer = Writer(seed, description, is_for_app)
-    steps = [*writer.opening(), *(writer.step() for _ in range(LENGTH)), *writer.closing()]
+    opening, middle = writer.opening(), [writer.step() for _ in range(LENGTH)]
+    steps = [*opening, *with_null_fields(middle, writer.words, seed), *writer.closing()]
     known = [step for step in steps if "operation" not in step or writer.words.has(step["operation"])]
     return {"seed": seed, "is_for_app": is_for_app, "has_script": seed % 4 >= 2, "steps": known}

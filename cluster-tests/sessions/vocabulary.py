@@ -113,10 +113,15 @@ class Vocabulary:
             case _:
                 return self.string(operation, name, schema.get("format"))
 
+    def schema(self, operation: str) -> Any:
+        return input_schema(self.description, operation) if self.has(operation) else {}
+
+    def required(self, operation: str) -> list[str]:
+        return list(self.schema(operation).get("required", []))
+
     def fields(self, operation: str) -> dict[str, Any]:
         """The required fields in their order, and some others."""
-        schema = input_schema(self.description, operation) if self.has(operation) else {}
-        names = list(schema.get("required", []))
+        schema, names = self.schema(operation), self.required(operation)
         omitted = {*names, *OMITTED, *([] if self.has_passwords else ["password"])}
         optional = [name for name in schema.get("properties", {}) if name not in omitted]
         for name in optional:
