@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use sha2::{Digest as _, Sha256};
 use stentor_outbound::StatusCode;
 use stentor_outbound::header::{CONTENT_LENGTH, LAST_MODIFIED};
 use stentor_transfer::CHUNK_BYTES;
@@ -96,7 +97,9 @@ impl UploadStorage for BucketStorage {
                 Some(object) => self.s3.remove(&object).await?,
                 None => false,
             };
-            if !file.account.is_empty() {
+            if file.account.is_empty() {
+                self.record_arrival(&file.name).await?;
+            } else {
                 self.s3.remove(&marker(file)).await?;
             }
             Ok(is_kept)
@@ -166,6 +169,22 @@ impl BucketStorage {
     /// Makes a file one of its account's files.
     pub(super) async fn record_owner(&self, file: &UploadedFile) -> Result<(), BucketError> {
         self.s3.create(&marker(file)).await
+    }
+
+    /// Records that a file of the former folder has been in the bucket. A cluster member without that folder deletes the
+    /// file only here, and a later copy of the folder must not bring it back.
+    pub(super) async fn record_arrival(&self, name: &str) -> Result<(), BucketError> {
+        self.s3.create(&arrival_note(name)).await
+    }
+
+    /// True if a file of the former folder has been in the bucket, and is gone.
+    pub(super) async fn was_deleted(&self, name: &str) -> Result<bool, UploadError> {
+        let note = self.s3.head(&arrival_note(name), &[]).await?;
+        if note.status() == StatusCode::NOT_FOUND {
+            return Ok(false);
+        }
+        self.s3.check_status(note).await?;
+        Ok(self.describe(name).await?.is_none())
     }
 
     /// The old versions of markers also name the files that were deleted earlier. So the markers go last.
@@ -258,6 +277,11 @@ fn owner(account: &str) -> String {
 fn marker(file: &UploadedFile) -> String {
     let UploadedFile { account, name, bytes, time } = file;
     format!("{}{:020}-{bytes}-{name}", owner(account), time.as_nanos())
+}
+
+/// The note outlasts an erasure, so it has neither the owner nor the link.
+fn arrival_note(name: &str) -> String {
+    format!("{NOTES}/arrived/{}", URL_SAFE_NO_PAD.encode(Sha256::digest(name)))
 }
 
 /// Parses the name of an object. `None` if it is not a marker.

@@ -24,7 +24,8 @@ pub struct CopiedFiles {
     pub present: u64,
 }
 
-/// Copies all files, and changes nothing in the folder. Blocks the thread until it has finished.
+/// Copies all files but those that were deleted from the bucket, and changes nothing in the folder. Blocks the thread
+/// until it has finished.
 ///
 /// # Errors
 /// The disk or the S3 server failed. Another call continues.
@@ -54,7 +55,7 @@ async fn copy_file(
     file: UploadedFile,
 ) -> Result<CopiedFiles, UploadError> {
     // A crash can leave an owner's link to a file that was never published.
-    if folder.describe(&file.name).await?.is_none() {
+    if folder.describe(&file.name).await?.is_none() || bucket.was_deleted(&file.name).await? {
         return Ok(CopiedFiles::default());
     }
     let body = UploadBody::new(content(folder, &file.name), file.bytes, Arc::default(), Arc::default());
@@ -71,6 +72,7 @@ async fn copy_file(
         bucket.create_note(format!("{names}/{name}")).await?;
     }
     bucket.create_note(expiry_index::path(&file.account, expiry_index::hour(file.time))).await?;
+    bucket.record_arrival(&file.name).await?;
     Ok(copied)
 }
 

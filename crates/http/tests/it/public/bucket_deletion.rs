@@ -99,3 +99,25 @@ fn moved_files_can_be_deleted() {
     copy_to_bucket(folder.path().to_owned(), bucket.clone()).unwrap();
     assert!(!web.has(&sent) && web.has(&adopted));
 }
+
+#[test]
+#[ignore = "needs MinIO"]
+fn copy_restores_no_file_that_a_member_without_the_folder_has_deleted() {
+    let server = versioned_server();
+    let bucket = &server.bucket;
+    let folder = tempfile::tempdir().unwrap();
+    let before = on(&UploadLocation::Folder(folder.path().to_owned()), HOUR);
+    let [by_hand, deleted, erased, kept] =
+        [(JULIET, 1), (JULIET, 2), (ROMEO, 3), (JULIET, 4)].map(|(who, bytes)| upload(&before, who, bytes));
+    let copy = || copy_to_bucket(folder.path().to_owned(), bucket.clone()).unwrap();
+    let web = on(&UploadLocation::Bucket(bucket.clone()), HOUR);
+    let files = web.server.files();
+    curl(bucket, &format!("files/{}/{by_hand}", &by_hand[..2]), &["-X", "PUT", "--data-binary", "a"]);
+    System::new().block_on(files.delete(by_hand.clone(), None, None)).unwrap();
+    assert_eq!(copy().sent, 3);
+
+    System::new().block_on(files.delete(deleted.clone(), None, None)).unwrap();
+    System::new().block_on(files.erase_account(ROMEO.to_owned())).unwrap();
+    assert_eq!(copy(), CopiedFiles { sent: 0, present: 1 });
+    assert!(!web.has(&by_hand) && !web.has(&deleted) && !has_any(bucket, &erased) && web.has(&kept));
+}
