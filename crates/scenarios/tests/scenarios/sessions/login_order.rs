@@ -54,6 +54,8 @@ struct Stream {
     carbons_from: Option<usize>,
     handled: u32,
     chats: BTreeSet<usize>,
+    /// The chats that were acknowledged before this stream began.
+    settled_before: BTreeSet<usize>,
     latest_chat: usize,
 }
 
@@ -63,10 +65,34 @@ struct Story {
     /// The recipient of each chat.
     chats: Vec<Option<usize>>,
     read: BTreeSet<usize>,
+    acknowledged: BTreeSet<usize>,
+    /// The chats whose acknowledgement a fault may have lost. `docs/protocol.md` lets these come again.
+    repeatable: BTreeSet<usize>,
 }
 
 impl Story {
+    fn play(steps: impl IntoIterator<Item = Step>) {
+        let mut scenario = Scenario::clustered(&[BOB]).without_golden_files();
+        scenario.account(ACCOUNT);
+        scenario.finishes_queries(false);
+        let mut story = Self {
+            scenario,
+            devices: Default::default(),
+            chats: Vec::new(),
+            read: BTreeSet::new(),
+            acknowledged: BTreeSet::new(),
+            repeatable: BTreeSet::new(),
+        };
+        for step in steps {
+            story.take(step);
+        }
+        story.finish();
+    }
+
     fn take(&mut self, step: Step) {
+        if matches!(step, Step::Takeover | Step::Reload | Step::Crash) {
+            self.repeatable.clone_from(&self.acknowledged);
+        }
         match step {
             Step::Chat(device) => {
                 let to = device.map_or(ACCOUNT, |device| DEVICES[device]);
@@ -122,6 +148,7 @@ impl Story {
                 self.scenario.take(jid);
                 self.scenario.vanishes(jid);
                 self.scenario.resumes(jid, stream.handled);
+                self.acknowledged.extend(&stream.chats);
                 device.is_connected = true;
                 if self.scenario.clients[jid].attachment.is_none() {
                     self.log_in(index);
@@ -136,7 +163,10 @@ impl Story {
                 stream.carbons_from = Some(self.chats.len());
                 self.scenario.sends(jid, "<iq type='set' id='c'><enable xmlns='urn:xmpp:carbons:2'/></iq>");
             }
-            (DeviceStep::Continue, Some(stream), true) => self.scenario.acks(jid, stream.handled),
+            (DeviceStep::Continue, Some(stream), true) => {
+                self.scenario.acks(jid, stream.handled);
+                self.acknowledged.extend(&stream.chats);
+            }
             (DeviceStep::Read, ..) => self.read(index),
             (DeviceStep::LoseConnection, ..) => {
                 self.scenario.loses_connection(jid);
@@ -153,7 +183,8 @@ impl Story {
     fn log_in(&mut self, index: usize) {
         self.scenario.connects(DEVICES[index]);
         self.scenario.enables_sm(DEVICES[index], true);
-        self.devices[index] = Device { is_connected: true, stream: Some(Stream::default()) };
+        let stream = Stream { settled_before: self.acknowledged.clone(), ..Stream::default() };
+        self.devices[index] = Device { is_connected: true, stream: Some(stream) };
     }
 
     fn read(&mut self, index: usize) {
@@ -165,7 +196,8 @@ impl Story {
             self.read.insert(number);
             // Without carbons, a chat to the other device is passed on only when that one turns out to be gone.
             let is_copied = stream.carbons_from.is_some_and(|first| number >= first);
-            let is_first = stream.chats.insert(number);
+            let is_repeat = stream.settled_before.contains(&number) && self.repeatable.contains(&number);
+            let is_first = stream.chats.insert(number) && !is_repeat;
             if is_first && (is_copied || self.chats[number].is_none_or(|device| device == index)) {
                 assert!(
                     number >= stream.latest_chat,
@@ -217,13 +249,16 @@ proptest! {
 
     #[test]
     fn each_stream_gets_its_chats_in_order(steps in prop::collection::vec(steps(), 0..50)) {
-        let mut scenario = Scenario::clustered(&[BOB]).without_golden_files();
-        scenario.account(ACCOUNT);
-        scenario.finishes_queries(false);
-        let mut story = Story { scenario, devices: Default::default(), chats: Vec::new(), read: BTreeSet::new() };
-        for step in steps {
-            story.take(step);
-        }
-        story.finish();
+        Story::play(steps);
     }
+}
+
+/// The first chats stay in the log for the slow laptop, and only the account's memory says that the phone has them.
+#[test]
+fn acknowledged_chat_does_not_follow_a_newer_one_after_a_handover() {
+    let [phone, laptop] = [0, 1].map(|device| Step::Device(device, DeviceStep::Continue));
+    let [read, restart] = [DeviceStep::Read, DeviceStep::Restart].map(|step| Step::Device(0, step));
+    let (to_account, to_phone) = (Step::Chat(None), Step::Chat(Some(0)));
+    let both_online = [phone, phone, to_account, laptop, phone, laptop];
+    Story::play(both_online.into_iter().chain([to_account, read, phone, restart, to_phone, Step::Handover]));
 }
