@@ -129,8 +129,8 @@ def wrong_values_are_refused(release):
     for value, named in [
         ("replica=3", "replica"),
         ("image.repository=", "/image/repository"),
-        ("database.url=", "database.url must be"),
-        ("database.url=db/stentor", "database.url must be"),
+        ("database.url=", "/database/url"),
+        ("database.url=db/stentor", "/database/url"),
         ("database.authority.name=no-key", "/database/authority"),
         ("ports.link=0", "/ports/link"),
         ("settings.acme.directory=https://ca.example/", "needs certificates.secret"),
@@ -185,7 +185,8 @@ def database_urls_with_a_password_are_refused_and_not_printed(release: Release) 
         "mongodb://stentor@db/stentor?authSource=admin;tlsCertificateKeyFilePassword=secret",
     ]:
         error = release.helm("template", f"--set-literal=database.url={url}", refused=True)
-        assert not re.search("cr=?et", error) and "set database.password" in error, (url, error)
+        assert not re.search("cr=?et", error) and re.search("/database/url|set database.password", error), (url, error)
+    release.helm("lint", "--set-literal=database.url=postgresql://stentor:secret@db/stentor", refused=True)
 
 
 def values_of_the_manual_are_accepted(release):

@@ -28,10 +28,8 @@
   {{- $_ := set $web "public_url" (printf "https://%s:%d" $domain $webPort | trimSuffix ":443") -}}
 {{- end -}}
 
-{{- /* This is no pattern in the schema, because Helm would print the refused URL with its password. */ -}}
-{{- $urlPattern := `^[a-z+]+://(([^:@/?]+@)?[^@?]+|[^:/]+@[^@/]+/[^/?]+(\?\w+=[^&]*(&\w+=[^&]*)*)?)$` -}}
-{{- if or (not (regexMatch $urlPattern .Values.database.url)) (contains "password=" (lower .Values.database.url)) -}}
-  {{- fail "database.url must be postgresql://USER@HOST:PORT/DATABASE or mongodb://..., without a password, which would be in a ConfigMap: set database.password instead" -}}
+{{- if contains "password=" (lower .Values.database.url) -}}
+  {{- fail "database.url has a password, which would be in a ConfigMap: remove it, and set database.password" -}}
 {{- end -}}
 {{- $store := dict "engine" (ternary "mongodb" "postgres" (hasPrefix "mongodb" .Values.database.url)) "url" .Values.database.url -}}
 {{- if .Values.database.password }}{{ $_ := set $store "password_file" "database.password" }}{{ end -}}
