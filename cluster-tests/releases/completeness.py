@@ -13,6 +13,7 @@ EXEMPTIONS = [
     (r"the alert: load$", "it needs a server that is too busy to empty a mailbox"),
     (r"the command: admin.reset$", "it needs a second factor, which only the console sets up; its refusal is recorded"),
     (r"the warning: (the deleted accounts stay in|it is not known whether|the account did not respond|"
+     r"the account is removed, but not yet erased|"
      r"an interrupted attempt|\{from\} was not moved|the cluster member \{name\} does not respond)",
      "a part of the server has to fail at one moment within the operation"),
     (r"^(0080e56|next release) > .* the warning: (unused invitations keep their old|the group \{group\} was deleted)",

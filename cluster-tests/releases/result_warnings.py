@@ -12,6 +12,7 @@ from tour import Tour, at, room, wait
 # One more than a group can have with shared contacts.
 LARGE_GROUP = 501
 PROFILE = '[[profile]]\ncertificate = "staff.crt"\nkey = "ec.key"\n'
+SEALED_PROFILE = '[[profile]]\nname = "sealed"\ncertificate = "staff.crt"\nkey = "ec.key"\nsealed = true\n'
 BUCKET = '[s3]\nbucket = "b"\nendpoint = "http://127.0.0.1:9000"\ncredentials_file = "s3.credentials"\n'
 
 
@@ -70,6 +71,9 @@ def nodes(tour: Tour) -> None:
     step("node.set, removal without an account", node="van", remove=[at("mistyped")])
     step("node.set, a name without a domain", node="van", members=["ann"])
     step("node.set, an erased person", node="van", subscribers=[at("erased")])
+    tour.do("domain.add", domains=["sealed.example"], profile="sealed")
+    tour.do("user.add", jid="van@sealed.example", password=PASSWORD)
+    step("node.set, a person of a sealed domain", node="van", subscribers=["van@sealed.example"])
     step("node.set, waking by headlines", node="van", options=["wake_subscribers=1", "notification_type=headline"])
 
 
@@ -128,7 +132,7 @@ def bans(tour: Tour) -> None:
 
 
 def play(session: Session) -> None:
-    tour = Tour(session, PROFILE)
+    tour = Tour(session, PROFILE + SEALED_PROFILE)
     for part in [accounts, rooms, nodes, sheets, groups, bans]:
         part(tour)
 
