@@ -159,6 +159,27 @@ CORRECTIONS = [
         after=[r'"group\.add".*"name": "text', r'"group\.(create|add)"'],
         lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$']),
     Correction(
+        "a nickname does not replace the name from a spreadsheet",
+        "docs/spreadsheet.md", "The person's full name.",
+        after=[r'"sheet\.import"', r"protocol/nick'"],
+        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$']),
+    Correction(
+        "a group member's change is not returned with an error after a crash",
+        "docs/groups.md", "A member appears under the nickname in their profile, and a later change of it reaches",
+        after=[r'"group\.|"sheet\.import"', r'"restart": "SIGKILL"'],
+        lines=[r': (missing|lacks) .*"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'], diverges=True),
+    Correction(
+        "an account whose session has ended in a crash has been seen",
+        "docs/accounts.md", "with their state and when each was last seen",
+        after=[r'"restart": "SIGKILL"'],
+        lines=[r'> seen_seconds: was null, is "<number>"$']),
+    Correction(
+        "a ban does not announce a read marker as a removed message",
+        "docs/moderate.md", "A ban deletes the spammer's messages",
+        after=[r"mark as read", r'"user\.ban"'],
+        lines=[r"> user\.ban > result > \w+ > room_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
+        holds=lambda match, _: int(match["now"]) < int(match["was"]), diverges=True),
+    Correction(
         "a contact that the server has added has an administrator's name, or else the current one of its profile",
         "docs/accounts.md", "The user's contacts are notified of the change.",
         after=[r'"user\.befriend"|"profile\.change".*"name"'],
