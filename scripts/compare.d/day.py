@@ -13,7 +13,7 @@ import day_disk
 import day_memory
 from day_peers import EjabberdClusterDay, EjabberdDay, ProsodyDay
 from day_servers import Costs, Site, StentorClusterDay, StentorDay, StentorPostgresDay
-from day_sizes import DaySizes, sizes_of
+from day_sizes import BUSY_FACTOR, DaySizes, sizes_of
 
 KINDS = {
     "prosody": ProsodyDay, "ejabberd": EjabberdDay, "stentor": StentorDay, "stentor-postgres": StentorPostgresDay,
@@ -38,16 +38,24 @@ def measure(kinds: list[Any], folder: Path, pair: tuple[Path, Path], options: ar
 
 
 def latency(name: str) -> Callable[[Costs], str]:
-    return lambda costs: f"{costs[f'{name}_p50']:,.1f}/{costs[f'{name}_p99']:,.0f} ms" if f"{name}_p50" in costs else ""
+    """At the higher pace, which has enough steps for a p99."""
+    p50, p99 = f"busy_{name}_p50", f"busy_{name}_p99"
+    return lambda costs: f"{costs[p50]:,.1f}/{costs[p99]:,.0f} ms" if p50 in costs else ""
 
 
-CPU, DISK = "CPU per user and day, with the database", "disk per user and day"
+def at_both_paces(name: str) -> Callable[[Costs], str]:
+    return lambda costs: f"{costs[name] + costs[f'busy_{name}']:,.0f}"
+
+
+CPU, BUSY_CPU = "CPU per user and day, with the database", f"likewise, at {BUSY_FACTOR} times the traffic"
 MEMORY_BASE, MEMORY = "memory without the database, base", "memory per connected user"
+DISK, PUSHES = "disk per user and day", "pushes per user and day"
 # The title of each row, and how its cell is made.
 ROWS: dict[str, Callable[[Costs], str]] = {
     CPU: lambda costs: f"{costs['cpu']:,.0f} ms",
-    "its range over the slices": lambda costs: f"{costs['cpu_min']:,.0f} to {costs['cpu_max']:,.0f} ms",
-    "the database's part of it": lambda costs: f"{costs['database_cpu']:,.0f} ms",
+    BUSY_CPU: lambda costs: f"{costs['busy_cpu']:,.0f} ms",
+    "its range over the slices": lambda costs: f"{costs['busy_cpu_min']:,.0f} to {costs['busy_cpu_max']:,.0f} ms",
+    "the database's part of it": lambda costs: f"{costs['busy_database_cpu']:,.0f} ms",
     "share of a core while nobody acts": lambda costs: f"{costs['idle_cores'] * 100:.2f} %",
     MEMORY_BASE: lambda costs: f"{costs['memory_base'] / 1e6:,.0f} MB",
     MEMORY: lambda costs: f"{costs['memory'] / 1e3:,.0f} kB",
@@ -59,9 +67,10 @@ ROWS: dict[str, Callable[[Costs], str]] = {
     "delivery of a message, median/p99": latency("delivery"),
     "resumption until caught up, median/p99": latency("resumptions"),
     "login until caught up, median/p99": latency("logins"),
-    "pushes per user and day": lambda costs: f"{costs['pushes']:,.0f}",
-    "refused resumptions": lambda costs: f"{costs['refused_resumptions']:,.0f}",
-    "lost, changed or refused messages": lambda costs: f"{costs['faults']:,.0f}",
+    PUSHES: lambda costs: f"{costs['pushes']:,.0f}",
+    f"pushes at {BUSY_FACTOR} times the traffic": lambda costs: f"{costs['busy_pushes']:,.0f}",
+    "refused resumptions": at_both_paces("refused_resumptions"),
+    "lost, changed or refused messages": at_both_paces("faults"),
 }
 
 

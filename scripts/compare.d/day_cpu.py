@@ -1,6 +1,6 @@
-"""The CPU time of a day at a real pace. All servers play the same slices of it in the same minutes.
+"""The CPU time of a day: at a real pace, and at a higher one. All servers play the same slices in the same minutes.
 
-At that pace they use a few percent of a core each, so they hardly meet. Whatever slows the machine slows them alike.
+Together they leave most of the machine idle, so they hardly meet. Whatever slows the machine slows them alike.
 """
 
 import contextlib
@@ -31,10 +31,10 @@ class Player:
 
     @classmethod
     @contextlib.contextmanager
-    def started(cls, server: Any, sizes: DaySizes) -> Iterator["Player"]:
+    def started(cls, server: Any, sizes: DaySizes, seed: int) -> Iterator["Player"]:
         command = server.load_command(
-            "day", "--clients", sizes.users, "--days", sizes.runs * sizes.slice_days(), "--day-seconds",
-            sizes.day_seconds, "--warm-up-days", WARM_UP_DAYS, "--start-on-input", *server.push_options(), *PATIENCE,
+            "day", "--clients", sizes.users, "--days", sizes.played_days(), "--day-seconds", sizes.day_seconds,
+            "--warm-up-days", WARM_UP_DAYS, "--seed", seed, "--start-on-input", *server.push_options(), *PATIENCE,
         )
         pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         with subprocess.Popen(command, text=True, **pipes) as process:
@@ -59,8 +59,9 @@ class Player:
         time.sleep(idle_seconds)
         samples, began = [usage.cpu(pids)], time.monotonic()
         print(file=self.process.stdin, flush=True)
+        slice_seconds = self.sizes.played_days() * self.sizes.day_seconds / self.sizes.runs
         for number in range(1, self.sizes.runs):
-            time.sleep(max(0, began + number * self.sizes.slice_days() * self.sizes.day_seconds - time.monotonic()))
+            time.sleep(max(0, began + number * slice_seconds - time.monotonic()))
             samples.append(usage.cpu(pids))
         output, error = self.process.communicate()
         if not output.startswith("{"):
@@ -90,16 +91,25 @@ class Player:
         }
 
 
-def measure(site: Site, kinds: list[Any], sizes: DaySizes) -> dict[str, dict[str, Any]]:
-    """For each server: its `version`, its `costs`, and the generator's `report`."""
-    history = History(sizes.users, sizes.history_days)
-    with ThreadPoolExecutor(len(kinds)) as threads, contextlib.ExitStack() as ending:
-        players = []
-        for kind in kinds:
-            server = ending.enter_context(site.deployed(kind, sizes.users, history))
-            ending.enter_context(server.running())
-            players.append(ending.enter_context(Player.started(server, sizes)))
-            server.say(f"logging in {sizes.users} users with {sizes.history_days} days of history")
+def play_together(servers: list[Any], sizes: DaySizes, seed: int) -> list[dict[str, Any]]:
+    with ThreadPoolExecutor(len(servers)) as threads, contextlib.ExitStack() as ending:
+        players = [ending.enter_context(Player.started(server, sizes, seed)) for server in servers]
         for player in players:
             player.wait_until_ready()
-        return dict(zip((kind.name for kind in kinds), threads.map(Player.play, players), strict=True))
+        return list(threads.map(Player.play, players))
+
+
+def measure(site: Site, kinds: list[Any], sizes: DaySizes) -> dict[str, dict[str, Any]]:
+    """For each server: its `version`, its `costs`, and the generator's `report`. The costs at the higher pace have the
+    prefix `busy_`."""
+    history = History(sizes.users, sizes.history_days)
+    with contextlib.ExitStack() as ending:
+        servers = []
+        for kind in kinds:
+            servers.append(ending.enter_context(site.deployed(kind, sizes.users, history)))
+            ending.enter_context(servers[-1].running())
+            servers[-1].say(f"started with {sizes.users} users and {sizes.history_days} days of history")
+        results = play_together(servers, sizes, seed=1)
+        for result, busy in zip(results, play_together(servers, sizes.busy(), seed=2), strict=True):
+            result["costs"] |= {f"busy_{name}": cost for name, cost in busy["costs"].items()}
+        return dict(zip((kind.name for kind in kinds), results, strict=True))

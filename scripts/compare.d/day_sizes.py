@@ -8,8 +8,8 @@ from history import MESH_USERS, WAKE_UPS
 
 # Messages whose size on disk is measured are sent in batches of this size.
 BATCH = 20
-# The busiest hour has so many times the traffic of an average one.
-PEAK = 3
+# The same users also play at so many times the pace, which is the traffic of so many times as many users.
+BUSY_FACTOR = 10
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,11 +23,14 @@ class DaySizes:
     disk_users: int
     messages: int
 
-    def slice_days(self) -> float:
-        """The part of the day in one slice: at most all of it, and at least one step of each group of contacts."""
+    def played_days(self) -> float:
+        """The days in all slices: at most one in each, and in total at least one step of each group of contacts."""
         if self.slice_seconds >= self.day_seconds:
-            return 1
-        return float(max(self.slice_seconds / self.day_seconds, 1 / (MESH_USERS * WAKE_UPS)))
+            return self.runs
+        return float(max(self.runs * self.slice_seconds / self.day_seconds, 1 / (MESH_USERS * WAKE_UPS)))
+
+    def busy(self) -> "DaySizes":
+        return dataclasses.replace(self, day_seconds=self.day_seconds // BUSY_FACTOR)
 
     def idle_seconds(self) -> float:
         return max(1, min(10, self.slice_seconds / 10))
@@ -38,7 +41,7 @@ class DaySizes:
 
 
 # With two connections each, and the files that Prosody keeps open, the idle users fit into a limit of 20,000.
-FULL = DaySizes(users=1_001, day_seconds=86_400 // PEAK, slice_seconds=131, history_days=2, runs=3, idle_users=9_009,
+FULL = DaySizes(users=1_001, day_seconds=86_400, slice_seconds=131, history_days=2, runs=3, idle_users=9_009,
                 disk_users=55, messages=5_000)
 QUICK = DaySizes(users=33, day_seconds=300, slice_seconds=10, history_days=2, runs=1, idle_users=110, disk_users=11,
                  messages=1_000)

@@ -4,6 +4,8 @@ import argparse
 import contextlib
 import hashlib
 import os
+import platform
+import re
 import resource
 import runpy
 import shutil
@@ -127,6 +129,18 @@ class Bench:
         with open(self.stentor, "rb") as file:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
         return {"version": run(self.stentor, "--version").strip().removeprefix("stentor "), "sha256": digest}
+
+
+def machine() -> dict[str, Any]:
+    def field(file: str, name: str) -> str:
+        found = re.search(rf'^{name}\s*[:=]\s*"?([^"\n]+)', Path(file).read_text(), re.MULTILINE)
+        return found[1] if found else platform.machine()
+
+    return {
+        "date": time.strftime("%Y-%m-%d"), "cores": len(os.sched_getaffinity(0)),
+        "processor": field("/proc/cpuinfo", "model name"), "system": field("/etc/os-release", "PRETTY_NAME"),
+        "memory": os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
+    }
 
 
 def faults(report: Report) -> dict[str, int]:

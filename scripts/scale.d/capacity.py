@@ -7,9 +7,11 @@ at which a message was due.
 import contextlib
 import dataclasses
 import math
-from collections.abc import Callable, Iterator
+import statistics
+from collections.abc import Iterator
 from typing import Any
 
+import search
 from bench import Bench, Failed, Report, faults, say
 from figures import Figure
 from sizes import Sizes
@@ -33,7 +35,7 @@ class CapacitySizes:
     p99_milliseconds_max: float
 
 
-FULL = CapacitySizes(clients=500, probe_seconds=3, proof_seconds=60, first_step=3 * STEPS, last_step=15 * STEPS,
+FULL = CapacitySizes(clients=500, probe_seconds=3, proof_seconds=20, first_step=3 * STEPS, last_step=15 * STEPS,
                      p99_milliseconds_max=P99_MILLISECONDS_MAX)
 # Tests use this size, on machines that may be busy. So only a fault, such as a lost message, fails a run.
 SMALL = CapacitySizes(clients=20, probe_seconds=0.5, proof_seconds=1, first_step=0, last_step=2,
@@ -44,12 +46,8 @@ def rate_at(step: int) -> int:
     return round(LOWEST_RATE * float(2 ** (step / STEPS)))
 
 
-def bisect(good: int, bad: int, holds: Callable[[int], bool]) -> int:
-    """The highest step that holds, between one that does and a higher one that does not."""
-    while bad - good > 1:
-        middle = (good + bad) // 2
-        good, bad = (middle, bad) if holds(middle) else (good, middle)
-    return good
+def step_of(rate: int) -> int:
+    return round(STEPS * math.log2(rate / LOWEST_RATE))
 
 
 class Search:
@@ -75,41 +73,31 @@ class Search:
         say(f"{rate:,} a second for {seconds} s: p99 {latency['p99']:,.1f} ms {wrong or ''}")
         return not wrong and latency["p99"] < self.sizes.p99_milliseconds_max
 
-    def highest_short_step(self) -> int:
-        """Doubles the rate until it fails, and then bisects."""
-        good, bad = -1, self.sizes.first_step
-        while bad <= self.sizes.last_step and self.holds_briefly(bad):
-            good, bad = bad, bad + STEPS
-        return bisect(good, min(bad, self.sizes.last_step + 1), self.holds_briefly)
-
-    def holds_briefly(self, step: int) -> bool:
-        """One pause of the machine can fail a short run. So a run whose median is still good is tried again."""
-        if self.holds(step, self.sizes.probe_seconds):
-            return True
-        is_median_good = self.points[-1]["p50"] < self.sizes.p99_milliseconds_max / 5
-        return is_median_good and self.holds(step, self.sizes.probe_seconds)
-
-    def holds_steadily(self, step: int) -> bool:
-        return self.holds(step, self.sizes.proof_seconds)
-
-    def capacity(self) -> int:
-        """Goes down from the highest rate of the short runs in strides that double, and then bisects."""
+    def capacity(self, expected: int | None) -> int:
+        """Begins at the `expected` rate, or else a little below the highest one of the short runs."""
+        sizes = self.sizes
         # The first messages pay for loading code and preparing statements.
-        self.load(rate_at(self.sizes.first_step), self.sizes.probe_seconds)
-        bad, stride = self.highest_short_step() + 1, 2
-        while bad > 0:
-            step = max(0, bad - stride)
-            if self.holds_steadily(step):
-                return rate_at(bisect(step, bad, self.holds_steadily))
-            bad, stride = step, 2 * stride
-        raise Failed(f"there are faults, or p99 is too high, even at {LOWEST_RATE} messages a second")
+        self.load(rate_at(sizes.first_step), sizes.probe_seconds)
+        start = step_of(expected) if expected else search.estimate(
+            lambda step: self.holds(step, sizes.probe_seconds), sizes.first_step, sizes.last_step, STEPS) - 1
+        best = search.highest(lambda step: self.holds(step, sizes.proof_seconds), start, sizes.last_step)
+        if best is None:
+            raise Failed(f"there are faults, or p99 is too high, even at {LOWEST_RATE} messages a second")
+        return rate_at(best)
 
 
-def measure(server: Any, sizes: CapacitySizes) -> dict[str, Any]:
+def measure(server: Any, sizes: CapacitySizes, expected: int | None = None) -> dict[str, Any]:
     """`server` is one of day_servers.py, and does not run yet."""
-    search = Search(server, sizes)
+    rate_search = Search(server, sizes)
     with server.running():
-        return {"capacity": search.capacity(), "points": search.points}
+        return {"capacity": rate_search.capacity(expected), "points": rate_search.points}
+
+
+def median(runs: list[dict[str, Any]]) -> dict[str, Any]:
+    """The result of `measure` with the median capacity, and the points of all."""
+    middle = sorted(runs, key=lambda run: run["capacity"])[(len(runs) - 1) // 2]
+    others = [point for run in runs if run is not middle for point in run["points"]]
+    return middle | {"points": others + middle["points"]}
 
 
 def proof_of(column: dict[str, Any]) -> dict[str, float]:
@@ -126,8 +114,9 @@ def stalls(bench: Bench, sizes: Sizes, ending: contextlib.ExitStack) -> Iterator
 
 
 def curve(points: list[dict[str, float]]) -> list[tuple[float, float]]:
-    """The p99 at each offered rate, from its last run. Near the limit, short runs look too good, and are left out."""
+    """The median p99 at each offered rate. Near the limit, short runs look too good, and are left out."""
     longest = max(point["seconds"] for point in points)
-    long_runs = {point["rate"]: point["p99"] for point in points if point["seconds"] == longest}
-    short_runs = {point["rate"]: point["p99"] for point in points if point["rate"] < min(long_runs)}
-    return sorted((short_runs | long_runs).items())
+    lowest_long = min(point["rate"] for point in points if point["seconds"] == longest)
+    shown = [point for point in points if point["seconds"] == longest or point["rate"] < lowest_long]
+    return [(rate, statistics.median(point["p99"] for point in shown if point["rate"] == rate))
+            for rate in sorted({point["rate"] for point in shown})]

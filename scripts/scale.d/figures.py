@@ -34,12 +34,16 @@ def number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.2f}".rstrip("0").rstrip(".")
 
 
+def cell(text: str) -> str:
+    return text.replace("|", "\\|").replace("<", "&lt;")
+
+
 def markdown(rows: dict[str, Any]) -> str:
     """The table of a run, from its JSON."""
     lines = ["| | measured | limit | from |", "|---|---:|---:|---|"]
     for name, row in rows.items():
         for figure in (Figure(**fields) for fields in row["figures"]):
-            detail = "; ".join(filter(None, [figure.detail, figure.faults])).replace("|", "\\|").replace("<", "&lt;")
+            detail = cell("; ".join(filter(None, [figure.detail, figure.faults])))
             value = number(figure.value) + ("" if figure.reaches(figure.must) else ", **missed**")
             limit = f"{'≥' if figure.is_more_better else '≤'} {number(figure.must)}"
             lines.append(f"| {figure.title} | {value} | {limit} | {detail} |")

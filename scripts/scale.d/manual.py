@@ -17,12 +17,16 @@ import sizing
 # isort: split
 import day
 import threads
+from day_sizes import BUSY_FACTOR
 from rows import faults
 
 # The README shows these rows of the day.
-HEADLINES = [day.CPU, day.DISK, day.MEMORY_BASE, day.MEMORY]
+HEADLINES = [day.CPU, day.BUSY_CPU, day.PUSHES, day.DISK, day.MEMORY_BASE, day.MEMORY]
+CAPACITY = "capacity, in messages per second"
 # The text around the tables needs these columns.
 NEEDED_SERVERS = ["Prosody", "ejabberd", "Stentor", "Stentor on PostgreSQL"]
+# The rows of scripts/scale by which an operator sizes a deployment.
+SCALE_ROWS = ["logins", "overload", "sessions", "archives", "node", "room", "members", "takeover", "backup", "removal"]
 # The title, the unit and the number of decimals of each figure of `positions`.
 POSITION_ROWS = {
     "cpu": ("CPU per position", "µs", 0),
@@ -52,20 +56,25 @@ def microseconds(value: float) -> str:
     return f"{value:,.{1 if value < 10 else 0}f} µs"
 
 
-def operations_table(columns: dict[str, dict[str, float]]) -> str:
-    lines = [[title, *(microseconds(costs[name]) for costs in columns.values())]
-             for name, title in operations.TITLES.items()]
-    wrong = ["lost, duplicated, out of order or refused", *(f"{costs['faults']:,}" for costs in columns.values())]
-    return table([["CPU, with the database", *columns], *lines, wrong])
+def operations_table(columns: dict[str, Any]) -> str:
+    def cell(column: dict[str, Any], name: str) -> str:
+        return median_with_range([run[name] for run in column["runs"]], "", int(column[name] < 10))
+
+    lines = [[title, *(cell(column, name) for column in columns.values())] for name, title in operations.TITLES.items()]
+    wrong = ["lost, duplicated, out of order or refused", *(f"{column['faults']:,}" for column in columns.values())]
+    return table([["CPU in µs, with the database", *columns], *lines, wrong])
+
+
+def capacity_cell(column: dict[str, Any]) -> str:
+    return median_with_range([run["capacity"] for run in column["runs"]], "", 0)
 
 
 def capacity_table(columns: dict[str, Any]) -> str:
     proofs = [capacity.proof_of(column) for column in columns.values()]
     return table([
         ["", *columns],
-        ["capacity, in messages per second", *(f"{proof['rate']:,}" for proof in proofs)],
+        [CAPACITY, *map(capacity_cell, columns.values())],
         ["latency at that rate, median/p99", *(f"{proof['p50']:.1f}/{proof['p99']:.0f} ms" for proof in proofs)],
-        ["CPU per message at that rate", *(microseconds(proof["cpu"]) for proof in proofs)],
     ])
 
 
@@ -121,29 +130,47 @@ def summary(results: dict[str, Any]) -> str:
     ])
 
 
-def day_blocks(results: dict[str, Any]) -> Blocks:
+def readme_block(results: dict[str, Any], capacities: dict[str, Any]) -> str:
+    """`results` are those of the day. Without `capacities`, the table lacks that row."""
+    servers, users = results["servers"], results["sizes"]["users"]
+    text = (
+        f"The cost of one of {users:,} users, who has two devices and sends 42 encrypted messages in "
+        f"[a day](docs/benchmarks.md#a-day) of {results['sizes']['day_seconds'] / 3600:.2g} hours. "
+        f"{peer_versions(servers)} are tuned, and use PostgreSQL. The CPU time includes the push notifications, and "
+        f"what an idle server uses, which hardly counts at the traffic of {users * BUSY_FACTOR:,} users.")
+    headlines = day.markdown(servers, HEADLINES)
+    if capacities:
+        text += (
+            " [Capacity](docs/benchmarks.md#capacity) is the highest rate of archived messages with a p99 latency "
+            f"under {capacity.P99_MILLISECONDS_MAX} ms, on {results['cores']} shared cores: the median of three runs, "
+            f"and their range. Prosody reaches {capacities['Prosody on files']['capacity']:,} with its default "
+            "storage, which is not synced to the disk.")
+        headlines += f"| {' | '.join([CAPACITY, *(capacity_cell(capacities[name]) for name in servers)])} |\n"
+    return f"{paragraph(text)}\n{headlines}"
+
+
+def peer_versions(servers: dict[str, Any]) -> str:
+    return " and ".join(f"{name} {servers[name]['version']}" for name in ("Prosody", "ejabberd"))
+
+
+def day_blocks(results: dict[str, Any], capacities: dict[str, Any]) -> Blocks:
     """`results` are those of `scripts/compare --tables day`."""
     servers, sizes = results["servers"], results["sizes"]
-    if missing := [name for name in NEEDED_SERVERS if "cpu_min" not in servers.get(name, {}).get("costs", {})]:
-        raise ValueError(f"the day was not measured on: {', '.join(missing)}")
-    peers = " and ".join(f"{name} {servers[name]['version']}" for name in ("Prosody", "ejabberd"))
-    introduction = (
-        "The cost of a user with two devices, who sends 42 encrypted messages [a day](docs/benchmarks.md#a-day). "
-        f"{peers} are tuned, and use PostgreSQL. The CPU time is that of {sizes['users']:,} users at a real pace, "
-        f"on {results['cores']} cores.")
+    if missing := [name for name in NEEDED_SERVERS if "busy_cpu" not in servers.get(name, {}).get("costs", {})]:
+        raise ValueError(f"the day was not measured at both paces on: {', '.join(missing)}")
     conditions = (
-        f"Measured on {results['date']} with Stentor {servers['Stentor']['version']}, {peers}. "
+        f"Measured on {results['date']} with Stentor {servers['Stentor']['version']}, {peer_versions(servers)}. "
         f"{sizes['users']:,} users with {sizes['history_days']} days of history played {sizes['runs']} consecutive "
-        f"slices of {sizes['slice_seconds']} seconds, of a day of {sizes['day_seconds']:,} seconds. For the disk, "
-        f"{sizes['disk_users']} users played a whole day. For the memory, {sizes['idle_users']:,} users logged in, and "
-        "a tenth as many on another start.")
+        f"slices of {sizes['slice_seconds']} seconds, of a day of {sizes['day_seconds']:,} seconds. For "
+        f"{BUSY_FACTOR} times the traffic, the same users then played for as long at {BUSY_FACTOR} times the pace. For "
+        f"the disk, {sizes['disk_users']} users played a whole day. For the memory, {sizes['idle_users']:,} users "
+        "logged in, and a tenth as many on another start.")
     for name, result in servers.items():
         if (users := result["costs"].get("memory_users", sizes["idle_users"])) != sizes["idle_users"]:
             conditions += f" For the memory of {name}, the larger number was {users:,}."
-    headline = day.markdown(servers, HEADLINES)
     costs = {name: result["costs"] for name, result in servers.items()}
     return {
-        "README.md": {"day": f"{paragraph(introduction)}\n{headline}"},
+        "README.md": {"day": readme_block(results, capacities)},
         "docs/benchmarks.md": {"day": f"{paragraph(conditions)}\n{day.markdown(servers)}"},
         "docs/sizing.md": {name: table(lines) for name, lines in sizing.tables(costs).items()},
     }
@@ -151,15 +178,7 @@ def day_blocks(results: dict[str, Any]) -> Blocks:
 
 def blocks(results: dict[str, Any]) -> Blocks:
     machine, proof = results["machine"], results["family"]["Stentor"]
-    rates = {name: column["capacity"] for name, column in results["capacity"].items()}
-    pages = day_blocks(published.day_results(results))
-    pages["README.md"]["capacity"] = paragraph(
-        "[Capacity](docs/benchmarks.md#capacity) is the highest rate of archived messages at which 99 % of them arrive "
-        f"within {capacity.P99_MILLISECONDS_MAX} ms, on the same cores as the clients and the database. Stentor's "
-        f"is {rates['Stentor']:,} per second, or {rates['Stentor on PostgreSQL']:,} on PostgreSQL. That of ejabberd is "
-        f"{rates['ejabberd']:,}. That of Prosody is {rates['Prosody on files']:,} with its default storage, which is "
-        f"not synced to the disk, and {rates['Prosody']:,} on PostgreSQL. Three members of Stentor reach "
-        f"{rates['Stentor, 3 members']:,}, and three nodes of ejabberd {rates['ejabberd, 3 nodes']:,}.")
+    pages = day_blocks(published.day_results(results), results["capacity"])
     pages["docs/benchmarks.md"] |= {
         "machine": paragraph(
             f"The machine had {machine['cores']} cores ({machine['processor']}), {machine['memory'] / 2**30:.0f} GB of "
@@ -173,6 +192,24 @@ def blocks(results: dict[str, Any]) -> Blocks:
         f"lost nothing, and delivered 99 % of the messages within {proof['p99']:.0f} ms. "
         f"Its store took {proof['disk'] / 1e6:,.0f} MB.")
     return pages
+
+
+def scale_block(results: dict[str, Any]) -> str:
+    """`results` are those of scripts/scale. The limits are the developers' own, and are left out."""
+    lines = ["| | measured | from |", "|---|---:|---|"]
+    for name, row in results["rows"].items():
+        if name not in SCALE_ROWS:
+            continue
+        if row["error"] or any(fields["faults"] for fields in row["figures"]):
+            raise ValueError(f"the row `{name}` of ./scripts/scale has failed")
+        for fields in row["figures"]:
+            # The table of single operations has the CPU time of a message.
+            detail = "" if fields["title"].startswith("CPU of a message") else figures.cell(fields["detail"])
+            lines.append(f"| {fields['title']} | {figures.number(fields['value'])} | {detail} |".replace("|  |", "| |"))
+    machine = results["machine"]
+    conditions = (f"Measured in one run with Stentor {results['build']['version']}, on {machine['cores']} cores "
+                  f"({machine['processor']}).")
+    return "\n".join([paragraph(conditions), *lines, ""])
 
 
 def replaced(page: str, name: str, text: str) -> str:
@@ -201,7 +238,7 @@ def save(root: Path, files: dict[str, str]) -> list[str]:
 
 def write_day(root: Path, results: dict[str, Any]) -> list[str]:
     """Writes all files or none, and returns their names."""
-    return save(root, updated(root, day_blocks(results)))
+    return save(root, updated(root, day_blocks(results, {})))
 
 
 def write_positions(root: Path, results: dict[str, Any]) -> list[str]:
@@ -228,7 +265,7 @@ def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> 
                          for table in published.TABLES}
     pages = blocks(results)
     if scale:
-        pages["docs/benchmarks.md"]["scale"] = figures.markdown(scale["rows"])
+        pages["docs/benchmarks.md"]["scale"] = scale_block(scale)
     files = updated(root, pages)
     curves = {name: capacity.curve(column["points"]) for name, column in results["capacity"].items()}
     files["docs/benchmarks.svg"] = chart.logarithmic(

@@ -1,5 +1,6 @@
 """The CPU time of single operations, for those whose workload is not that of "a day"."""
 
+import statistics
 from typing import Any
 
 from bench import Report, cpu_per_operation, faults, say
@@ -35,3 +36,9 @@ def measure(server: Any, seconds: float) -> dict[str, float]:
             costs["faults"] += sum(wrong.values())
             costs[name] = cpu_per_operation(report)
     return costs
+
+
+def median(runs: list[dict[str, float]]) -> dict[str, float]:
+    """The median of each cost in these results of `measure`, and the sum of their faults."""
+    costs = {name: statistics.median(run[name] for run in runs) for name in TITLES}
+    return costs | {"faults": sum(run["faults"] for run in runs)}

@@ -11,9 +11,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import published
 import usage
-from bench import FAILURES, Bench, Failed, say
+from bench import FAILURES, Bench, Failed, machine, say
 from position_clients import Connection
 from position_fleet import Fleet
 from position_servers import Mosquitto, MosquittoSaving, StentorPositions
@@ -149,6 +148,6 @@ def measure(bench: Bench, kinds: list[Any], previous: Path | None, names: list[s
                 raise Failed(f"{name}: {column}: {failure}") from failure
     is_small = any(size < getattr(FULL, name) for name, size in dataclasses.asdict(sizes).items())
     return {
-        "build": bench.build(), "machine": published.machine(), "sizes": dataclasses.asdict(sizes),
+        "build": bench.build(), "machine": machine(), "sizes": dataclasses.asdict(sizes),
         "is_small": is_small, "measurements": sorted(names), "positions": servers,
     }

@@ -2,19 +2,17 @@
 
 import contextlib
 import dataclasses
+import itertools
 import json
-import os
-import platform
 import re
-import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import capacity
 import family
 import operations
-from bench import COMPARE, FAILURES, Bench, run, say
+from bench import COMPARE, FAILURES, Bench, machine, run, say
 
 # isort: split
 import day
@@ -28,7 +26,12 @@ from newest import Peer
 
 # Bytes do not depend on the state of the machine. So the peers' columns of these tables also hold for another build.
 BYTE_TABLES = ["disk", "memory"]
-TABLES = [*BYTE_TABLES, "family", "cpu", "operations", "capacity"]
+# All servers take turns in each of RUNS runs. A column of these tables has the median, and the single `runs`.
+MEDIANS: dict[str, Callable[[list[Any]], dict[str, Any]]] = {
+    "operations": operations.median, "capacity": capacity.median,
+}
+RUNS = 3
+TABLES = [*BYTE_TABLES, "family", "cpu", *MEDIANS]
 PEERS = [kind.name for kind in day.KINDS.values() if issubclass(kind, Peer)]
 SMALL_DAY = dataclasses.replace(day_sizes.QUICK, users=11, slice_seconds=2, history_days=1, idle_users=22, messages=100)
 
@@ -59,6 +62,9 @@ class Benchmark:
         COMPARE["install"]([package for kind in kinds for package in kind.packages])
         for table in tables:
             columns = self.columns(table, kinds, previous)
+            if table in MEDIANS:
+                self.measure_in_turns(table, columns)
+                continue
             missing = [name for name in columns if name not in self.results[table]]
             if table == "cpu" and missing:
                 # All servers play the day together.
@@ -67,7 +73,15 @@ class Benchmark:
                 continue
             for name in missing:
                 with self.step(f"{table}: {name}"):
-                    self.results[table][name] = self.column(table, *columns[name])
+                    self.results[table][name] = self.column(table, *columns[name], earlier={})
+
+    def measure_in_turns(self, table: str, columns: dict[str, tuple[Any, Site]]) -> None:
+        for number, name in itertools.product(range(1, runs_of(self.results) + 1), columns):
+            earlier = self.results[table].get(name, {"runs": []})
+            if len(earlier["runs"]) < number:
+                with self.step(f"{table}: {name}, run {number}"):
+                    runs = [*earlier["runs"], self.column(table, *columns[name], earlier=earlier)]
+                    self.results[table][name] = MEDIANS[table](runs) | {"runs": runs}
 
     def columns(self, table: str, kinds: list[Any], previous: Path | None) -> dict[str, tuple[Any, Site]]:
         columns = {kind.name: (kind, self.site) for kind in kinds_of(table, kinds)}
@@ -87,7 +101,8 @@ class Benchmark:
             self.failed.append(title)
         self.file.write_text(json.dumps(self.results, indent=1) + "\n")
 
-    def column(self, table: str, kind: Any, site: Site) -> dict[str, Any]:
+    def column(self, table: str, kind: Any, site: Site, earlier: dict[str, Any]) -> dict[str, Any]:
+        """`earlier` is what the runs so far have measured."""
         if table == "disk":
             return dict(day_disk.measure(site, kind, self.day_sizes))
         if table == "memory":
@@ -99,7 +114,7 @@ class Benchmark:
                 return operations.measure(server, 0.5 if self.is_small else 3)
         sizes = capacity.SMALL if self.is_small else capacity.FULL
         with site.deployed(kind, sizes.clients) as server:
-            return capacity.measure(server, sizes)
+            return capacity.measure(server, sizes, earlier.get("capacity"))
 
 
 def kinds_of(table: str, kinds: list[Any]) -> list[Any]:
@@ -116,9 +131,16 @@ def column_names(table: str) -> list[str]:
     return [kind.name for kind in kinds_of(table, list(day.KINDS.values()))]
 
 
+def runs_of(results: dict[str, Any]) -> int:
+    return 2 if results["is_small"] else RUNS
+
+
 def missing_columns(results: dict[str, Any]) -> list[str]:
-    return [f"{table}: {name}" for table in TABLES for name in column_names(table)
-            if name not in results.get(table, {})]
+    def is_measured(table: str, name: str) -> bool:
+        column = results.get(table, {}).get(name)
+        return bool(column) and (table not in MEDIANS or len(column.get("runs", [])) >= runs_of(results))
+
+    return [f"{table}: {name}" for table in TABLES for name in column_names(table) if not is_measured(table, name)]
 
 
 def day_results(results: dict[str, Any]) -> dict[str, Any]:
@@ -128,18 +150,6 @@ def day_results(results: dict[str, Any]) -> dict[str, Any]:
         for name, column in results["cpu"].items()
     }
     return {key: results["machine"][key] for key in ("date", "cores")} | {"sizes": results["sizes"], "servers": servers}
-
-
-def machine() -> dict[str, Any]:
-    def field(file: str, name: str) -> str:
-        found = re.search(rf'^{name}\s*[:=]\s*"?([^"\n]+)', Path(file).read_text(), re.MULTILINE)
-        return found[1] if found else platform.machine()
-
-    return {
-        "date": time.strftime("%Y-%m-%d"), "cores": len(os.sched_getaffinity(0)),
-        "processor": field("/proc/cpuinfo", "model name"), "system": field("/etc/os-release", "PRETTY_NAME"),
-        "memory": os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
-    }
 
 
 def postgres_version() -> str:

@@ -4,12 +4,11 @@ import math
 
 from family import CAP_BYTES
 
-# isort: split
-from day_sizes import PEAK
-
 SERVERS = {"a family of 20": 20, "an office of 1,000": 1_000, "100,000 users": 100_000}
 CLUSTERS = {"100,000 users": 100_000, "400,000 users": 400_000}
 MEMBERS = 3
+# The busiest hour has so many times the traffic of an average one.
+PEAK = 3
 # What is kept in reserve. ASSUMED explains each.
 USED, SYSTEM_BYTES, DISK_RESERVE = 0.5, 128 << 20, 2
 # The default of backups.keep_count, and the backup that is being made.
@@ -52,7 +51,7 @@ def yearly_disk(users: int, costs: Costs) -> str:
 
 def one_server(users: int, costs: Costs) -> dict[str, str]:
     return {
-        "memory": memory(users, costs["memory_base"], costs), "cores": cores(users, costs["cpu"]),
+        "memory": memory(users, costs["memory_base"], costs), "cores": cores(users, costs["busy_cpu"]),
         "disk for a year of messages": yearly_disk(users, costs),
         "disk for their scheduled backups": size(users * 365 * costs["backup"] * BACKUP_COPIES),
     }
@@ -63,8 +62,8 @@ def cluster(users: int, costs: Costs) -> dict[str, str]:
     each = users / (MEMBERS - 1)
     return {
         f"memory of each of {MEMBERS} members": memory(each, costs["memory_base"] / MEMBERS, costs),
-        "cores of each member": cores(each, costs["server_cpu"]),
-        "cores of the database": cores(users, costs["database_cpu"]),
+        "cores of each member": cores(each, costs["busy_server_cpu"]),
+        "cores of the database": cores(users, costs["busy_database_cpu"]),
         "disk of the database, for a year of messages": yearly_disk(users, costs),
     }
 
