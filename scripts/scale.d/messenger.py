@@ -18,6 +18,7 @@ from sizes import Sizes
 
 # isort: split
 from archives import EjabberdArchived
+from day_servers import replace_in_file
 from servers import DOMAIN
 
 ROOM = f"hall@rooms.{DOMAIN}"
@@ -33,10 +34,11 @@ PAGING = "xmlns='http://jabber.org/protocol/rsm'"
 
 
 class EjabberdSubscribed(EjabberdArchived):  # type: ignore[misc]
-    """With its rooms and offline messages in PostgreSQL too. It stores copies for each subscriber, as by default. The
-    options `user_mucsub_from_muc_archive` and `use_mam_for_storage` would avoid them."""
+    """With its rooms and offline messages in PostgreSQL too. It reads a subscriber's messages from the room's archive,
+    where by default it stores copies for each."""
 
-    modules = f"""{EjabberdArchived.modules}  mod_muc:
+    modules = f"""{EjabberdArchived.modules}    user_mucsub_from_muc_archive: true
+  mod_muc:
     host: rooms.{DOMAIN}
     max_users: 100000
     default_room_options: {{allow_subscription: true, mam: true, persistent: true, max_users: 100000}}
@@ -46,6 +48,7 @@ class EjabberdSubscribed(EjabberdArchived):  # type: ignore[misc]
     def configure(self) -> None:
         self.settings += "default_db: sql\n"
         super().configure()
+        replace_in_file(self.folder / "ejabberd.yml", "mod_offline:\n", "mod_offline:\n    use_mam_for_storage: true\n")
 
 
 class Cost(NamedTuple):
