@@ -137,13 +137,14 @@ def readme_block(results: dict[str, Any], capacities: dict[str, Any]) -> str:
         f"The cost of one of {users:,} users, who has two devices and sends 42 encrypted messages in "
         f"[a day](docs/benchmarks.md#a-day) of {results['sizes']['day_seconds'] / 3600:.2g} hours. "
         f"{peer_versions(servers)} are tuned, and use PostgreSQL. The CPU time includes the push notifications, and "
-        f"what an idle server uses, which hardly counts at the traffic of {users * BUSY_FACTOR:,} users.")
+        f"what an idle server uses, which counts less at the traffic of {users * BUSY_FACTOR:,} users.")
     headlines = day.markdown(servers, HEADLINES)
     if capacities:
         text += (
             " [Capacity](docs/benchmarks.md#capacity) is the highest rate of archived messages with a p99 latency "
-            f"under {capacity.P99_MILLISECONDS_MAX} ms, on {results['cores']} shared cores: the median of three runs, "
-            f"and their range. Prosody reaches {capacities['Prosody on files']['capacity']:,} with its default "
+            f"under {capacity.P99_MILLISECONDS_MAX} ms for {capacity.FULL.proof_seconds:g} seconds, on "
+            f"{results['cores']} shared cores: the median of three runs, and their range. "
+            f"Prosody reaches {capacities['Prosody on files']['capacity']:,} with its default "
             "storage, which is not synced to the disk.")
         headlines += f"| {' | '.join([CAPACITY, *(capacity_cell(capacities[name]) for name in servers)])} |\n"
     return f"{paragraph(text)}\n{headlines}"
