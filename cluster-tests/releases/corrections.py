@@ -49,6 +49,9 @@ def was_never_reported(match: re.Match[str], results: list[Any]) -> bool:
     return all((data["account"], data["body"]) != (match["account"], match["text"]) for data in missed)
 
 
+# A contact has a name from the sequence, in place of another one.
+CONTACT_HAS_GIVEN_NAME = r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$'
+
 CORRECTIONS = [
     Correction(
         "a ban is known as one, also without a reason",
@@ -157,12 +160,12 @@ CORRECTIONS = [
         "a further common group does not replace the name from group.add",
         "docs/groups.md", "`--name` sets the name under which the other members see it.",
         after=[r'"group\.add".*"name": "text', r'"group\.(create|add)"'],
-        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$']),
+        lines=[CONTACT_HAS_GIVEN_NAME]),
     Correction(
         "a nickname does not replace the name from a spreadsheet",
         "docs/spreadsheet.md", "The person's full name.",
         after=[r'"sheet\.import"', r"protocol/nick'"],
-        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$']),
+        lines=[CONTACT_HAS_GIVEN_NAME]),
     Correction(
         "a group member's change is not returned with an error after a crash",
         "docs/groups.md", "A member appears under the nickname in their profile, and a later change of it reaches",
