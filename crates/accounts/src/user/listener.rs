@@ -188,8 +188,8 @@ impl User {
         received: ReceivedStanza<'_>,
         effects: &mut Effects,
     ) -> FilterStep {
-        each!(L => if let done @ FilterStep::Done(_) = L::filter_incoming(&mut AccountView::new(self, received.now, effects), stage, received.stanza) {
-            return done;
+        each!(L => if let FilterStep::Done(outcome) = L::filter_incoming(&mut AccountView::new(self, received.now, effects), stage, received.stanza) {
+            return FilterStep::Done(outcome);
         });
         FilterStep::Continue
     }
@@ -202,8 +202,8 @@ impl User {
         stanza: &Stanza,
         effects: &mut Effects,
     ) -> FilterStep {
-        each!(L => if let done @ FilterStep::Done(_) = L::filter_sender(&mut AccountView::new(self, now, effects), actor, stanza) {
-            return done;
+        each!(L => if let FilterStep::Done(outcome) = L::filter_sender(&mut AccountView::new(self, now, effects), actor, stanza) {
+            return FilterStep::Done(outcome);
         });
         FilterStep::Continue
     }
@@ -296,7 +296,8 @@ impl User {
 
     pub(super) fn is_absence_watched(&self) -> bool {
         let mut is_watched = false;
-        each!(L => is_watched |= L::watches_absence(&self.hosts, self.jid.domain()));
+        let domain = self.jid.domain();
+        each!(L => is_watched |= L::watches_absence(&self.hosts, domain));
         is_watched
     }
 

@@ -1,8 +1,8 @@
 //! Support for listeners that accounts and rooms share.
 
 use bytes::Bytes;
-use std::any::Any;
-use std::fmt;
+use std::any::{Any, TypeId};
+use std::{fmt, iter};
 use stentor_engine::{AbuseReport, Collection, Effects, EntityEvent, EntityKey};
 use stentor_xmpp::{Stanza, StanzaError};
 
@@ -17,6 +17,8 @@ pub struct ListenerStates(Option<Box<StateNode<dyn Any + Send>>>);
 
 struct StateNode<T: ?Sized> {
     next: ListenerStates,
+    /// The type of `state`. Each stanza causes dozens of lookups, and `Any` would make a virtual call at each node.
+    type_id: TypeId,
     state: T,
 }
 
@@ -28,21 +30,23 @@ impl fmt::Debug for ListenerStates {
 
 impl ListenerStates {
     /// The value of this type, if there is one.
+    #[inline]
     pub fn get<T: Any>(&self) -> Option<&T> {
-        let node = self.0.as_deref()?;
-        node.state.downcast_ref().or_else(|| node.next.get())
+        let mut nodes = iter::successors(self.0.as_deref(), |node| node.next.0.as_deref());
+        nodes.find(|node| node.type_id == TypeId::of::<T>())?.state.downcast_ref()
     }
 
     /// The value of this type for a change, if there is one.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
         let node = self.0.as_deref_mut()?;
-        node.state.downcast_mut().or_else(|| node.next.get_mut())
+        if node.type_id == TypeId::of::<T>() { node.state.downcast_mut() } else { node.next.get_mut() }
     }
 
     /// The value of this type. It begins as the default.
     pub fn entry<T: Any + Default + Send>(&mut self) -> &mut T {
         if self.get::<T>().is_none() {
-            self.0 = Some(Box::new(StateNode { next: std::mem::take(self), state: T::default() }));
+            let next = std::mem::take(self);
+            self.0 = Some(Box::new(StateNode { next, type_id: TypeId::of::<T>(), state: T::default() }));
         }
         self.get_mut().expect("it was just added")
     }
@@ -50,7 +54,7 @@ impl ListenerStates {
     /// Drops the value of this type.
     pub fn remove<T: Any>(&mut self) {
         match &mut self.0 {
-            Some(node) if node.state.is::<T>() => *self = std::mem::take(&mut node.next),
+            Some(node) if node.type_id == TypeId::of::<T>() => *self = std::mem::take(&mut node.next),
             Some(node) => node.next.remove::<T>(),
             None => {}
         }
