@@ -80,6 +80,9 @@ pub const BUCKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// normal.
 pub const BUCKET_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
+/// How long after an upload another attempt with its slot can still end. The slot has to be valid only at its start.
+pub const SPENT_SLOT_TTL: Duration = Duration::from_secs(3_600);
+
 /// How long a failed upload is reported, unless another one succeeds.
 pub const UPLOAD_FAILURE_TTL: Duration = Duration::from_secs(3_600);
 

@@ -313,6 +313,7 @@ impl UploadManager {
     pub(super) async fn delete(&self, files: Vec<UploadedFile>) -> Result<DeletedFiles, UploadError> {
         let mut are_versions_kept = false;
         for file in &files {
+            self.record_spent_slot(file).await;
             are_versions_kept |= self.try_remove(file, "an operator deleted it").await?;
         }
         Ok(DeletedFiles { files: distinct(files), are_versions_kept })

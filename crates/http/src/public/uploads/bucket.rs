@@ -13,14 +13,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use sha2::{Digest as _, Sha256};
 use stentor_outbound::StatusCode;
 use stentor_outbound::header::{CONTENT_LENGTH, LAST_MODIFIED};
 use stentor_transfer::CHUNK_BYTES;
 
 use super::body::UploadBody;
 use super::s3::{S3Client, S3Response, body};
-use super::storage::{NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile, path};
+use super::storage::{NOTES, StorageFuture, UploadError, UploadStorage, UploadedFile, name_digest, path};
 use super::{AccessKeyReader, BucketError, expiry_index, file_names};
 
 /// The request headers that are forwarded to the S3 server.
@@ -279,9 +278,8 @@ fn marker(file: &UploadedFile) -> String {
     format!("{}{:020}-{bytes}-{name}", owner(account), time.as_nanos())
 }
 
-/// The note outlasts an erasure, so it has neither the owner nor the link.
 fn arrival_note(name: &str) -> String {
-    format!("{NOTES}/arrived/{}", URL_SAFE_NO_PAD.encode(Sha256::digest(name)))
+    format!("{NOTES}/arrived/{}", name_digest(name))
 }
 
 /// Parses the name of an object. `None` if it is not a marker.

@@ -77,6 +77,7 @@ impl UploadManager {
         let is_full_scan_due = self.usage.full_scan().is_none_or(|scan| scan.is_outdated());
         if is_full_scan_due {
             self.run_full_scan().await?;
+            self.forget_spent_slots().await?;
         }
         let expiry_time = (self.expiry_time.0)();
         for domain in self.quotas.domains() {

@@ -14,6 +14,7 @@ mod replay;
 mod s3;
 mod settings;
 mod signing;
+mod spent_slots;
 mod storage;
 mod transfer;
 mod usage;
@@ -132,7 +133,7 @@ impl UploadManager {
             self.remove(&file, cleanup::ACCOUNT_IS_REMOVED).await;
             return Err(UploadError::AccountRemoved);
         }
-        if !(self.slots.0)(&slot).await {
+        if !(self.slots.0)(&slot).await || self.is_slot_spent(&file).await {
             self.remove(&file, "its upload slot was revoked").await;
             return Err(UploadError::SlotRevoked);
         }

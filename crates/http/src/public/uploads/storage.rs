@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::LocalBoxStream;
+use sha2::{Digest as _, Sha256};
 
 use super::BucketError;
 use super::body::UploadBody;
@@ -97,6 +100,11 @@ pub(super) fn path(name: &str) -> Option<String> {
     Some(format!("files/{shard}/{name}"))
 }
 
+/// What stands for a file in a note that outlasts an erasure, and so may have neither the owner nor the link.
+pub(super) fn name_digest(name: &str) -> String {
+    URL_SAFE_NO_PAD.encode(Sha256::digest(name))
+}
+
 /// Why a file was not stored or not read.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::public) enum UploadError {
@@ -109,7 +117,8 @@ pub(in crate::public) enum UploadError {
     /// The limit for all files is reached, or the disk has only its reserve left. Nothing was stored.
     #[error("there is no space for the file")]
     Full,
-    /// The account was disabled, or got another password, since it was given the slot. The file was deleted again.
+    /// The account was disabled or got another password since it was given the slot, or an operator has deleted the
+    /// slot's file. The file was deleted again.
     #[error("the upload slot was revoked")]
     SlotRevoked,
     /// The slot is that of a removed account. The file was deleted again.

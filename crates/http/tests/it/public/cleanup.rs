@@ -61,6 +61,20 @@ fn only_accounts_with_expired_files_are_read() {
 }
 
 #[test]
+fn full_scan_removes_the_notes_of_spent_slots_that_have_expired() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let spent = folder.path().join("notes/spent");
+    let hour = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970").as_secs() / 3_600;
+    for (digest, hour) in [("new", hour), ("old", hour - 2)] {
+        fs::create_dir_all(spent.join(digest)).expect("a folder");
+        fs::write(spent.join(digest).join(hour.to_string()), "").expect("room");
+    }
+    let _web = with(settings(UploadLocation::Folder(folder.path().to_owned()), HOUR));
+    wait_for("the old note is removed", || !spent.join("old").exists());
+    assert_eq!(count(&spent, "new"), 1);
+}
+
+#[test]
 fn other_members_only_read_the_count() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path();

@@ -6,7 +6,7 @@ use actix_web::rt::System;
 use stentor_http::{AccountFileUsage, UploadLocation};
 use stentor_upload::UploadSlot;
 
-use super::uploads::{HOUR, on, test_each_place};
+use super::uploads::{HOUR, on, slot, test_each_place};
 use super::{TestWebServer, key};
 
 pub(super) const ROMEO: &str = "romeo@example.org";
@@ -69,3 +69,23 @@ fn files_are_ranked_and_deleted(location: &UploadLocation) {
     });
 }
 test_each_place!(files_are_ranked_and_deleted);
+
+fn deleted_file_cannot_be_uploaded_again(location: &UploadLocation) {
+    let web = on(location, HOUR);
+    let files = web.server.files();
+    let slots = [1, 2].map(|number| slot(number, 1));
+    for (_, path) in &slots {
+        assert_eq!(web.put(path, b"a"), "http/1.1 201 created");
+    }
+    System::new().block_on(async {
+        files.delete(slots[0].0.clone(), None, None).await.expect("a deletion");
+        files.delete_since(ROMEO.to_owned(), Duration::ZERO).await.expect("a deletion");
+        files.clean().await.expect("a cleanup");
+    });
+    for (name, path) in &slots {
+        assert_eq!(web.put(path, b"a"), "http/1.1 403 forbidden");
+        assert!(!web.has(name));
+    }
+    assert_eq!(System::new().block_on(files.list(ROMEO.to_owned())).expect("a list"), []);
+}
+test_each_place!(deleted_file_cannot_be_uploaded_again);
