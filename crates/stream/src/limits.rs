@@ -12,7 +12,7 @@ pub const UNBOUND: XmlLimits = XmlLimits {
     attributes_max: 16,
     namespaces_max: 16,
     elements_max: 32,
-    limits_prefixes: true,
+    ..XmlLimits::BEFORE_AUTHENTICATION
 };
 
 const _: () = assert!(UNBOUND.stanza_bytes_max as usize > stentor_auth::limits::MESSAGE_TEXT_BYTES_MAX);

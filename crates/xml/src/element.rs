@@ -86,7 +86,15 @@ impl Element {
     /// # Errors
     /// The text is malformed, or something follows the element. The limits are [`XmlLimits::STORED`].
     pub fn parse(xml: &str, default_ns: &str) -> Result<Self, XmlError> {
-        let mut framer = Framer::fragments(XmlLimits::STORED, default_ns);
+        Self::parse_within(XmlLimits::STORED, xml, default_ns)
+    }
+
+    /// Like [`Self::parse`], for text that this server has not written.
+    ///
+    /// # Errors
+    /// The text is malformed, exceeds the limits, or something follows the element.
+    pub fn parse_within(limits: XmlLimits, xml: &str, default_ns: &str) -> Result<Self, XmlError> {
+        let mut framer = Framer::fragments(limits, default_ns);
         let mut input = xml.as_bytes();
         let element = match framer.next(&mut input)? {
             Some(XmlFrame::Element(raw)) => raw.to_element(),

@@ -39,6 +39,6 @@ pub enum XmlLimitKind {
     Namespaces,
     /// `elements_max`. Also for first-level children, which may be a fortieth of that, or 200 if that is more.
     Elements,
-    /// `limits_prefixes`
+    /// `prefixed_bytes_max`
     PrefixedBytes,
 }

@@ -14,8 +14,9 @@ pub struct XmlLimits {
     /// Elements in one stanza, including itself. A fortieth of them may be first-level children, or 200 if that is
     /// more.
     pub elements_max: u32,
-    /// True if the namespaces that prefixes stand for may have only 200 bytes for each of `elements_max`, in total.
-    pub limits_prefixes: bool,
+    /// Bytes of the namespaces that the prefixes of one stanza stand for. A tree that is written or copied repeats the
+    /// namespace at each use, so a long one could multiply the size of a stanza. Common ones have less than 60 bytes.
+    pub prefixed_bytes_max: u32,
 }
 
 impl XmlLimits {
@@ -27,7 +28,7 @@ impl XmlLimits {
         attributes_max: 32,
         namespaces_max: 32,
         elements_max: 96,
-        limits_prefixes: true,
+        prefixed_bytes_max: 200_000,
     };
     /// For stanzas of clients. The largest common one has an avatar in base64.
     pub const CLIENT: Self = Self {
@@ -36,7 +37,7 @@ impl XmlLimits {
         attributes_max: 64,
         namespaces_max: 64,
         elements_max: 10_000,
-        limits_prefixes: true,
+        prefixed_bytes_max: 2_000_000,
     };
     /// For stanzas of other servers. They can contain whole stanzas of clients, so all limits are a little higher.
     pub const SERVER: Self = Self {
@@ -45,7 +46,7 @@ impl XmlLimits {
         attributes_max: 64,
         namespaces_max: 80,
         elements_max: 20_000,
-        limits_prefixes: true,
+        prefixed_bytes_max: 4_000_000,
     };
     /// For this server's own output in the store or on a link: received stanzas with some elements around them.
     pub const STORED: Self = Self {
@@ -54,22 +55,17 @@ impl XmlLimits {
         attributes_max: 128,
         namespaces_max: 256,
         elements_max: 1_000_000,
-        limits_prefixes: false,
+        prefixed_bytes_max: u32::MAX,
     };
-}
+    /// For input that does not come from a stream: BOSH requests, and the XML of backends and scripts. Its size is
+    /// limited where it arrives.
+    pub const SUBMITTED: Self = Self { prefixed_bytes_max: Self::CLIENT.prefixed_bytes_max, ..Self::STORED };
 
-impl XmlLimits {
     /// First-level children of one stanza. The number depends on `elements_max`. Common stanzas have a few. Each
     /// needs an entry in the outline, which is six times as large as the four bytes of `<a/>`.
     pub(crate) const fn children_max(&self) -> usize {
         let share = self.elements_max as usize / 40;
         if share < 200 { 200 } else { share }
-    }
-
-    /// Bytes of namespaces that the prefixes of one stanza stand for. A tree that is written or copied repeats the
-    /// namespace at each use, so a long one could multiply the size of a stanza. Common ones have less than 60 bytes.
-    pub(crate) const fn prefixed_bytes_max(&self) -> usize {
-        if self.limits_prefixes { (self.elements_max as usize).saturating_mul(200) } else { usize::MAX }
     }
 }
 

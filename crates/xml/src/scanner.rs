@@ -118,6 +118,10 @@ pub(crate) struct XmlScanner {
     /// The index of the declaration with the current default namespace.
     default: u32,
     has_prefixed_attributes: bool,
+    /// True if the stream header declares a prefix that a value in a stanza could use.
+    inherits_content_prefix: bool,
+    /// True if the stream header or the stanza's start tag does. Otherwise no value is searched for a prefix.
+    has_content_prefix: bool,
 }
 
 impl XmlScanner {
@@ -131,6 +135,7 @@ impl XmlScanner {
         self.outline.text.clear();
         self.outline.bindings.clear();
         self.inherited_default = 0;
+        self.inherits_content_prefix = false;
         self.declare_inherited("", "");
         self.declare_inherited("xml", crate::XML_NS);
         for (prefix, namespace) in declarations {
@@ -163,6 +168,7 @@ impl XmlScanner {
         self.state = ScannerState::Markup;
         self.elements = 0;
         self.prefixed_bytes = 0;
+        self.has_content_prefix = self.inherits_content_prefix;
         self.attributes = 0;
         self.is_empty_tag = false;
     }

@@ -10,7 +10,7 @@ use stentor_entity_core::RouteTarget;
 use stentor_entity_core::protocol::accounts::RecordAuthorship;
 use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
-use stentor_xml::{Element, ElementBuilder};
+use stentor_xml::{Element, ElementBuilder, XmlLimits};
 use stentor_xmpp::{IqType, Jid, MessageType, Stanza, StanzaKind, ns};
 
 use super::rooms::require_room_service;
@@ -270,7 +270,7 @@ impl Operation for SendStanza {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<SentStanza> {
-        let stanza = Stanza::parse(&self.xml);
+        let stanza = Stanza::parse_within(XmlLimits::SUBMITTED, &self.xml);
         let mut stanza = stanza
             .map_err(|why| ControlError::bad_request(format!("xml must be exactly one stanza: {why}")))?;
         if stanza.children().any(|child| is_internal(child.namespace)) {
@@ -352,7 +352,7 @@ pub(super) fn validate_text(text: &str) -> OperationResult<()> {
 
 fn element(xml: &str) -> OperationResult<Element> {
     let parse = |default_namespace: &str| {
-        Element::parse(xml, default_namespace)
+        Element::parse_within(XmlLimits::SUBMITTED, xml, default_namespace)
             .map_err(|error| ControlError::bad_request(format!("xml must be exactly one element: {error}")))
     };
     let in_stanza = parse(ns::CLIENT)?;

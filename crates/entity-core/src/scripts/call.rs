@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stentor_xml::Element;
+use stentor_xml::{Element, XmlLimits};
 use stentor_xmpp::{Jid, Stanza, StanzaCondition, ns};
 
 /// Bytes of the name of a value or a timer.
@@ -128,8 +128,8 @@ fn check_text(text: &str) -> Result<(), String> {
 
 /// Reads an element that a script has written.
 pub(super) fn element(xml: &str) -> Result<Element, String> {
-    let element =
-        Element::parse(xml, ns::CLIENT).map_err(|why| format!("expected exactly one XML element: {why}"))?;
+    let element = Element::parse_within(XmlLimits::SUBMITTED, xml, ns::CLIENT)
+        .map_err(|why| format!("expected exactly one XML element: {why}"))?;
     check_namespace(element.namespace())?;
     Ok(element)
 }

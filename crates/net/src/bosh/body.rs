@@ -1,7 +1,7 @@
 //! The `<body/>` element that wraps all stanzas of BOSH (XEP-0124 6).
 
 use std::fmt::Write as _;
-use stentor_xml::{Element, escape_attribute};
+use stentor_xml::{Element, XmlLimits, escape_attribute};
 use stentor_xmpp::ns;
 
 /// XEP-0124 14.1
@@ -54,7 +54,8 @@ impl BoshCondition {
 impl BoshBody {
     /// Reads a request. `None` if it is malformed.
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
-        let body = Element::parse(without_declaration(std::str::from_utf8(text).ok()?)?, "").ok()?;
+        let xml = without_declaration(std::str::from_utf8(text).ok()?)?;
+        let body = Element::parse_within(XmlLimits::SUBMITTED, xml, "").ok()?;
         if !body.is("body", ns::HTTP_BIND) {
             return None;
         }
@@ -156,6 +157,13 @@ mod tests {
         }
         assert!(read("<?xml-stylesheet a?>", "rid='1'", "").is_none());
         assert!(read("", &format!("rid='{}'", u64::MAX), "").is_none());
+    }
+
+    #[test]
+    fn prefixes_cannot_multiply_a_long_namespace() {
+        let stanzas = "<p:a/>".repeat(100);
+        let read_with = |bytes| read("", &format!("rid='1' xmlns:p='{}'", "n".repeat(bytes)), &stanzas);
+        assert!(read_with(200).is_some() && read_with(100_000).is_none());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Namespaces in XML 1.0: handles declarations, and resolves prefixes.
 
 use super::XmlScanner;
-use crate::outline::{AttributeSpans, NamespaceBinding, OutlineSpan, QName};
+use crate::outline::{AttributeSpans, ElementOutline, NamespaceBinding, OutlineSpan, QName};
 use crate::{XML_NS, XMLNS_NS, XmlError, XmlLimitKind, unescape};
 
 /// The index of a declaration. Limits keep it far below 2^32.
@@ -10,8 +10,16 @@ pub(super) const fn index(length: usize) -> u32 {
     length as u32
 }
 
+/// False for the default namespace, and for the prefixes of XML and of the stream itself. A value such as `stream:1` does
+/// not refer to those.
+fn is_content_prefix(prefix: &[u8], namespace: &[u8]) -> bool {
+    !matches!(prefix, b"" | b"xml")
+        && !matches!(namespace, b"http://etherx.jabber.org/streams" | b"jabber:server:dialback")
+}
+
 impl XmlScanner {
     pub(super) fn declare_inherited(&mut self, prefix: &str, namespace: &str) {
+        self.inherits_content_prefix |= is_content_prefix(prefix.as_bytes(), namespace.as_bytes());
         let prefix = self.store_text(prefix);
         let namespace = self.store_text(namespace);
         self.outline.bindings.push(NamespaceBinding { prefix, namespace, is_used: false });
@@ -90,6 +98,7 @@ impl XmlScanner {
         if self.outline.bindings.len() - self.outline.inherited >= usize::from(self.limits.namespaces_max) {
             return Err(XmlError::Limit(XmlLimitKind::Namespaces));
         }
+        self.has_content_prefix |= self.open.len() == 1 && is_content_prefix(name, uri);
         if prefix.is_empty() {
             self.default = index(self.outline.bindings.len());
         }
@@ -149,13 +158,35 @@ impl XmlScanner {
         if self.has_prefixed_attributes {
             self.resolve_attributes(bytes)?;
         }
+        if self.has_content_prefix && self.open.len() > 1 {
+            self.record_uses_in_values(bytes);
+        }
         Ok(namespace)
+    }
+
+    /// Records the use of each prefix in a value of the current tag, as in `xsi:type='p:T'`.
+    #[cold]
+    fn record_uses_in_values(&mut self, bytes: &[u8]) {
+        let ElementOutline { attributes, bindings, text, .. } = &mut self.outline;
+        let values =
+            attributes.iter().skip(self.attributes).map(|attribute| attribute.value.slice(bytes, text));
+        for word in values.flat_map(|value| value.split(u8::is_ascii_whitespace)) {
+            let Some(prefix) = word.iter().position(|&byte| byte == b':').and_then(|colon| word.get(..colon))
+            else {
+                continue;
+            };
+            if let Some(binding) =
+                bindings.iter_mut().rfind(|binding| binding.prefix.slice(bytes, text) == prefix)
+            {
+                binding.is_used |= is_content_prefix(prefix, binding.namespace.slice(bytes, text));
+            }
+        }
     }
 
     /// Counts a namespace that a tree repeats because of a prefix.
     fn count_prefixed(&mut self, namespace: OutlineSpan) -> Result<(), XmlError> {
         self.prefixed_bytes = self.prefixed_bytes.saturating_add(namespace.end() - namespace.start());
-        if self.prefixed_bytes > self.limits.prefixed_bytes_max() {
+        if self.prefixed_bytes > self.limits.prefixed_bytes_max as usize {
             return Err(XmlError::Limit(XmlLimitKind::PrefixedBytes));
         }
         Ok(())

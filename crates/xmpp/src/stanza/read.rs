@@ -102,7 +102,15 @@ impl Stanza {
     /// The text is invalid. Text that is not a stanza, or has an invalid `to`, `from` or `type`, counts as not
     /// well-formed.
     pub fn parse(xml: &str) -> Result<Self, XmlError> {
-        let mut framer = Framer::fragments(XmlLimits::STORED, ns::CLIENT);
+        Self::parse_within(XmlLimits::STORED, xml)
+    }
+
+    /// Like [`Self::parse`], for text that this server has not written.
+    ///
+    /// # Errors
+    /// The text is invalid, or exceeds the limits.
+    pub fn parse_within(limits: XmlLimits, xml: &str) -> Result<Self, XmlError> {
+        let mut framer = Framer::fragments(limits, ns::CLIENT);
         let mut input = xml.as_bytes();
         let stanza = match framer.next(&mut input)? {
             Some(XmlFrame::Element(raw)) => Self::from_trusted(&raw),

@@ -50,6 +50,16 @@ fn forwarded_stanza_declares_all_its_namespaces() {
         "<message xmlns:p='urn:p' xmlns:u='urn:u'><p:x/></message>",
         "<message xmlns:p='urn:p'><p:x/></message>",
     );
+    // Prefixes that only values use, as in `xsi:type`.
+    check(
+        "<message xmlns:p='urn:p' xmlns:u='urn:u'><x a='p:T' b='u'>u:T</x></message>",
+        "<message xmlns:p='urn:p'><x a='p:T' b='u'>u:T</x></message>",
+    );
+    check(
+        "<message><x><y a='stream:1 q:T'/></x></message>",
+        "<message xmlns:q='urn:q'><x><y a='stream:1 q:T'/></x></message>",
+    );
+    check("<message id='q:1'><x a='xml:T'/></message>", "<message id='q:1'><x a='xml:T'/></message>");
     // A prefix that is declared again inside.
     check("<message><q:x xmlns:q='urn:other'/></message>", "<message><q:x xmlns:q='urn:other'/></message>");
     // A prefix for the content namespace.

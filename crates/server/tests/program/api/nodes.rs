@@ -163,3 +163,38 @@ fn child_of_a_payload_stays_without_a_namespace() {
     assert!(items.contains("<line xmlns=''>5</line>"), "{items}");
     api.stop();
 }
+
+#[test]
+fn xml_of_a_backend_cannot_multiply_a_long_namespace() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("node.create", json!({ "jid": JULIET, "node": "news" }));
+    let payload =
+        format!("<a xmlns='urn:example' xmlns:p='{}'>{}</a>", "n".repeat(10_000), "<p:b/>".repeat(300));
+    let message = format!("<message to='{JULIET}'>{payload}</message>");
+    for (operation, request) in [
+        ("stanza.send", json!({ "from": JULIET, "xml": message })),
+        ("node.publish", json!({ "from": JULIET, "node": "news", "xml": payload })),
+    ] {
+        let (status, response) = api.call_with_token(&api.token, operation, &request);
+        assert!(status == 400 && response.to_string().contains("PrefixedBytes"), "{operation}: {response}");
+    }
+    api.stop();
+}
+
+#[test]
+fn item_keeps_a_prefix_that_the_request_declares_for_a_value() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    api.call("node.create", json!({ "jid": JULIET, "node": "news" }));
+    let mut juliet = api.online(JULIET);
+    juliet.send(&format!(
+        "<iq type='set' id='typed' to='{SERVICE}' xmlns:p='urn:types'><pubsub xmlns='{PUBSUB}'>\
+         <publish node='news'><item><a xmlns='urn:example' type='p:T'/></item></publish></pubsub></iq>"
+    ));
+    juliet.read_until("id='typed'");
+    let items = api.call("node.items", json!({ "host": "example.org", "node": "news" })).to_string();
+    assert!(items.contains("type='p:T' xmlns:p='urn:types'"), "{items}");
+    drop(juliet);
+    api.stop();
+}

@@ -87,7 +87,7 @@ fn check_output(harness: &StreamHarness) {
         attributes_max: 64,
         namespaces_max: 16,
         elements_max: 1 << 10,
-        limits_prefixes: true,
+        prefixed_bytes_max: 1 << 18,
     };
     let mut framer = Framer::new(limits);
     // Each stream on the connection starts with an XML declaration.

@@ -9,7 +9,7 @@ const LIMITS: XmlLimits = XmlLimits {
     attributes_max: 4,
     namespaces_max: 4,
     elements_max: 12,
-    limits_prefixes: true,
+    prefixed_bytes_max: 2_400,
 };
 
 /// Reads the bytes whole, byte by byte, and in two halves. The frames and the error must be the same. Each element
