@@ -340,7 +340,7 @@ fn driver_collects_notifications_to_an_app_server() {
     let (_, outputs) = Driver::new(FormatLevel::NEWEST, InjectedBugs::default()).perform(
         chat(Alice, Bob),
         Token(1),
-        &Model::new(),
+        &Model::new(true),
     );
     assert!(
         outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),
@@ -493,4 +493,14 @@ fn block_ends_the_exemption_of_directed_presence() {
         rule(Rule::NoStrangers, true),
         Action::Chat { by: Sender::Client(Tina.desk()), to: Alice, content: Content::Text },
     ]]);
+}
+
+#[test]
+fn dormant_member_keeps_its_colleagues_as_contacts() {
+    for obstacle in [Rule::ScriptRequiresContact(Alice), Rule::BlockListed(Bob)] {
+        check(&[
+            &[Alice, Bob].map(|account| Action::GroupMember { account, is_on: true }),
+            &[Action::Disable { account: Alice, is_on: true }, rule(obstacle, true), chat(Bob, Alice)],
+        ]);
+    }
 }

@@ -5,7 +5,6 @@ use super::stanzas::{nickname, occupant_jid};
 use crate::cast::{Device, Domain, Person, Room};
 use crate::channels::Output;
 use crate::model::Model;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::reports::{self, UserReport};
 use stentor_scenarios::key;
@@ -25,7 +24,6 @@ impl Driver {
             let payload = format!("<{name} xmlns='urn:xmpp:blocking'>{}{}</{name}>", item(false), item(true));
             self.send_iq(by, "set", by.person.jid(), &payload);
         }
-        self.outcome.keeps_copies = self.scenario.hosts().level >= FormatLevel::NEWEST;
     }
 
     fn reports_of(&self, domain: Domain) -> Vec<UserReport> {

@@ -1,7 +1,6 @@
 //! Directed presence, and requests to a device.
 
 use super::{Connection, Destination, Model, Place, Verdict};
-use crate::actions::Rule;
 use crate::cast::{Device, Person};
 
 impl Model {
@@ -73,7 +72,7 @@ impl Model {
         if !recipient.is_local() {
             return self.may_request(sender, recipient);
         }
-        let is_exempt = self.has_in_roster(recipient, sender) | self.has_sent_presence(recipient, sender);
-        (is_exempt | !self.has_rule(Rule::BlockListed(sender))) & !self.refuses(recipient, sender)
+        (self.passes_block_list(sender, recipient) | self.has_sent_presence(recipient, sender))
+            & !self.refuses(recipient, sender)
     }
 }

@@ -78,8 +78,6 @@ pub(crate) struct Outcome {
     pub is_refused: bool,
     /// After an invitation: the room lists the invited person as a member.
     pub is_member: bool,
-    /// After a report: the format level lets it keep a copy.
-    pub keeps_copies: bool,
 }
 
 /// A place at which a token has to appear.
@@ -105,6 +103,8 @@ pub(crate) struct Expectation {
 
 #[derive(Clone)]
 pub(crate) struct Model {
+    /// False while the store has the previous format level.
+    is_upgraded: bool,
     accounts: BTreeMap<Person, Account>,
     rooms: BTreeMap<Room, RoomState>,
     /// The rooms that were destroyed.
@@ -123,8 +123,9 @@ pub(crate) struct Model {
 impl Model {
     /// All accounts exist, with the desk client online, and the phone offline and registered for push. The group has
     /// its room and no members.
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(is_upgraded: bool) -> Self {
         Self {
+            is_upgraded,
             accounts: Person::ALL.into_iter().map(|person| (person, Account::in_use(person))).collect(),
             rooms: [(Room::Sales, RoomState::of_group())].into(),
             destroyed: BTreeSet::new(),
@@ -159,7 +160,7 @@ impl Model {
         let before = action.may_move_boundaries().then(|| self.clone());
         if !outcome.is_refused {
             self.apply_change(action);
-            self.apply_report(action, outcome);
+            self.apply_report(action);
         }
         if let Some(before) = before {
             self.enforce_boundaries(&before);

@@ -1,6 +1,6 @@
 //! The copies that reports keep of a room's messages.
 
-use super::{Model, Outcome, Verdict};
+use super::{Model, Verdict};
 use crate::actions::Action;
 use crate::cast::{Person, Room, Token};
 
@@ -14,11 +14,9 @@ impl Model {
     }
 
     /// Only the domain of the room gets a copy. It stays, whatever happens to the message, until the report is closed.
-    pub(super) fn apply_report(&mut self, action: Action, outcome: &Outcome) {
+    pub(super) fn apply_report(&mut self, action: Action) {
         match action {
-            Action::Report { by, room, author }
-                if outcome.keeps_copies && by.person.domain() == room.host() =>
-            {
+            Action::Report { by, room, author } if self.is_upgraded && by.person.domain() == room.host() => {
                 self.reported.insert((room.host(), self.last_text_in(room, Some(author)).unwrap()));
             }
             Action::DismissReports(person) => self.reported.retain(|(domain, _)| *domain != person.domain()),
