@@ -36,6 +36,8 @@ struct TrackedMessage {
     error_issued_at: Option<u64>,
     /// True if the message was sent to a stream without management, where delivery is unknown.
     is_handed_over: bool,
+    /// When it was first sent to a stream without management.
+    handed_over_at: Option<u64>,
     /// True if it must be kept while a client that has sent nothing since its bind is the only one that was sent it.
     is_kept_for_silent_client: bool,
     /// True if it was the oldest in a full inbox, which may leave it to the archive.
@@ -256,9 +258,10 @@ impl MessageHistory {
     }
 
     /// A message, or its error, was sent to a stream without management.
-    pub(crate) fn handed_over(&mut self, stanza: &[u8]) {
+    pub(crate) fn handed_over(&mut self, stanza: &[u8], now: u64) {
         let Some(id) = SimMessageId::find(stanza) else { return };
         let message = self.messages.entry(id).or_default();
+        message.handed_over_at.get_or_insert(now);
         if is_error(stanza) {
             // The message was refused, so no client is owed it, even if its sender never reads the error.
             message.awaited.clear();

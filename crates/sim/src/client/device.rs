@@ -46,7 +46,7 @@ impl SimContext {
     /// A stanza was sent to a client's stream without management. If its login is abandoned, the account keeps a
     /// notification only up to half of its quota (`docs/protocol.md`).
     pub(crate) fn record_handed_over(&mut self, client: usize, stanza: &[u8]) {
-        self.history.handed_over(stanza);
+        self.history.handed_over(stanza, self.queue.now());
         if self.abandoned_resources.is_none() || self.plan.has_room_in_inboxes() {
             return;
         }
@@ -194,7 +194,7 @@ impl SimClient {
             }
             // A message that is only in memory can reach a client as a copy, and later from the log.
             (None, Some(_)) if is_copy && !sim.plan.stores_messages => {
-                sim.history.handed_over(bytes);
+                sim.history.handed_over(bytes, sim.queue.now());
                 Ok(())
             }
             (None, Some(id)) if is_sent && sim.history.is_retried(id) => Ok(()),

@@ -250,7 +250,7 @@ impl SimClient {
                 && is_in_time
                 && self.period == stream.first_period
             {
-                sim.history.check_position(delivery, jid);
+                sim.history.check_position(delivery, jid, stream.login_began);
             }
             sim.history.receive(delivery, &mut sim.coverage);
         }

@@ -20,7 +20,7 @@ impl MessageHistory {
     /// messages since its login. Call it before [`Self::receive`].
     ///
     /// A repeat has no position, and neither has a message to another device (`docs/protocol.md`).
-    pub(crate) fn check_position(&mut self, delivery: ObservedDelivery, jid: &FullJid) {
+    pub(crate) fn check_position(&mut self, delivery: ObservedDelivery, jid: &FullJid, login_began: u64) {
         let ObservedDelivery { id, client, stream, .. } = delivery;
         let Some(message) = self.messages.get(&id) else { return };
         let is_its_own = message.to.as_ref().is_some_and(|to| to.is_bare() || to.as_str() == jid.as_str());
@@ -30,7 +30,10 @@ impl MessageHistory {
         let latest = self.latest.entry([(id.client, message.stream), (client, stream)]).or_default();
         let before = *latest;
         *latest = id.n.max(before);
-        if before > id.n && message.received.is_empty() {
+        // A stream without management takes a message even if its connection is dead.
+        let is_repeat =
+            !message.received.is_empty() || message.handed_over_at.is_some_and(|at| at < login_began);
+        if before > id.n && !is_repeat {
             self.violate(format!("client {client} got the stored {id} after {before} in stream {stream}"));
         }
     }

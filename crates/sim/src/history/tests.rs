@@ -48,7 +48,7 @@ fn ready_client_is_owed_a_message_unless_it_was_refused() {
         let mut history = MessageHistory::new(true, 1_000);
         let id = SimMessageId { client: SENDER, n: 1 };
         history.send(id, 1, account(0), account(0).to_jid(), vec![(RECEIVER, 1)], 0);
-        history.handed_over(format!("<message type='{kind}' id='{id}'/>").as_bytes());
+        history.handed_over(format!("<message type='{kind}' id='{id}'/>").as_bytes(), 0);
         history.check_final(false, |_, _| true);
         assert_eq!(history.violation(), violation);
     }
@@ -222,19 +222,27 @@ fn duplicate_or_reordered_script_message_is_detected() {
 
 #[test]
 fn stored_message_behind_a_later_one_is_detected() {
+    const LOGIN: u64 = 10;
     let jid = account(1).with_resource("phone").unwrap();
     let other_device = account(1).with_resource("laptop").unwrap().to_jid();
-    for (to, is_violation) in [(account(1).to_jid(), true), (jid.to_jid(), true), (other_device, false)] {
+    for (to, handed_over_at, is_violation) in [
+        (account(1).to_jid(), None, true),
+        (jid.to_jid(), None, true),
+        (other_device, None, false),
+        (account(1).to_jid(), Some(LOGIN), true),
+        (account(1).to_jid(), Some(LOGIN - 1), false),
+    ] {
         let mut history = MessageHistory::new(true, 1_000);
         let id = |n| SimMessageId { client: SENDER, n };
         history.send(id(1), 1, account(0), to.clone(), Vec::new(), 0);
         history.send(id(2), 1, account(0), jid.to_jid(), Vec::new(), 0);
-        for n in [2, 1] {
-            history.check_position(
-                ObservedDelivery { id: id(n), client: RECEIVER, stream: 1, is_delayed: true },
-                &jid,
-            );
+        if let Some(at) = handed_over_at {
+            history.handed_over(format!("<message id='{}'/>", id(1)).as_bytes(), at);
         }
-        assert_eq!(history.violation().is_some(), is_violation, "{to}");
+        for n in [2, 1] {
+            let delivery = ObservedDelivery { id: id(n), client: RECEIVER, stream: 1, is_delayed: true };
+            history.check_position(delivery, &jid, LOGIN);
+        }
+        assert_eq!(history.violation().is_some(), is_violation, "{to} {handed_over_at:?}");
     }
 }
