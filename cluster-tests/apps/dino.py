@@ -31,6 +31,8 @@ class Dino:
         self.database = home.path / ".local/share/dino/dino.db"
         self.log = home.write("dino.log", "")
         self.desktop = Desktop(home)
+        # Its log then says why a message cannot be decrypted.
+        home.environment["G_MESSAGES_DEBUG"] = "OMEMO"
         # The first run makes its databases.
         self.start()
         until("Dino's window", lambda: self.desktop.window().widgets)
@@ -66,6 +68,10 @@ class Dino:
         output = re.sub(r"\{[^ }]*\}:", "", self.log.read_text(errors="replace"))
         received = [xml for direction, xml in STANZA.findall(output) if direction == "IN"]
         return any("<publish node='eu.siacs.conversations.axolotl.bundles" in xml for xml in received)
+
+    def lacks_a_prekey(self):
+        """True if a sender has begun an OMEMO session with a one-time key that Dino does not have."""
+        return "error: SG_ERR_INVALID_KEY" in self.log.read_text(errors="replace")
 
     def conversation(self, jid):
         """The id and the encryption of the listed conversation with this address. A room comes before a direct chat."""

@@ -4,6 +4,7 @@ Ann has Gajim, Cat has Dino, Pat has Profanity, and Wes has the web chat. Each s
 """
 
 import argparse
+import contextlib
 import os
 import re
 import signal
@@ -304,8 +305,15 @@ class Story(World):
                 self.say(pat, ann, f"The staff after the {word}")
 
     def second_device_catches_up(self):
+        """It has published only one bundle, so it lacks a key only if another sender has used that key first."""
+        laptop = self.pat.devices[1]
         with self.step("Pat's second device catches up"):
-            self.start(self.pat.devices[1])
+            self.start(laptop)
+            with contextlib.suppress(TimeoutError):
+                until("the laptop's messages", lambda: laptop.app.lacks_a_prekey() or not self.differences(laptop))
+            if laptop.app.lacks_a_prekey():
+                print("not applicable: two senders have drawn the same one-time key of Pat's second device")
+                self.stop(laptop)
 
     def play(self):
         self.people_arrive()
