@@ -100,15 +100,16 @@ impl DisabledRecord {
         self.deletion.is_some_and(|deletion| !deletion.stays_disabled)
     }
 
-    /// The record after the account is disabled again, with the record `later`. A milder cause changes neither the cause
-    /// nor the reason, and no reason is ever replaced by none.
+    /// The record after the account is disabled again, with the record `later`. It has the graver cause, and the later
+    /// reason if there is one. A reason for leaving does not replace that of a suspension or a ban.
     pub fn merged_with(&self, later: Self) -> Self {
         let deletion = self.deletion.map(|deletion| PendingDeletion { stays_disabled: true, ..deletion });
         let mut merged = Self { since: self.since, deletion, ..later };
         if self.is_only_deleted() {
             return merged;
         }
-        if merged.reason.is_none() || merged.cause() < self.cause() {
+        let is_only_leaving = merged.cause() == DisableCause::Left && self.cause() > DisableCause::Left;
+        if merged.reason.is_none() || is_only_leaving {
             merged.reason.clone_from(&self.reason);
         }
         merged.cause = Some(merged.cause().max(self.cause()));
@@ -138,7 +139,10 @@ mod tests {
             ((Suspended, Some("first")), (Left, Some("second")), (Suspended, Some("first"))),
             ((Suspended, Some("first")), (Suspended, Some("second")), (Suspended, Some("second"))),
             ((Suspended, Some("first")), (Banned, None), (Banned, Some("first"))),
-            ((Banned, None), (Suspended, Some("second")), (Banned, None)),
+            ((Banned, None), (Suspended, Some("second")), (Banned, Some("second"))),
+            ((Banned, Some("first")), (Suspended, Some("second")), (Banned, Some("second"))),
+            ((Banned, None), (Left, Some("second")), (Banned, None)),
+            ((Left, Some("first")), (Left, Some("second")), (Left, Some("second"))),
             ((Left, None), (Suspended, Some("second")), (Suspended, Some("second"))),
         ] {
             let record = |since, (cause, reason)| DisabledRecord::new(since, cause, reason, None);
