@@ -49,6 +49,16 @@ def was_never_reported(match: re.Match[str], results: list[Any]) -> bool:
     return all((data["account"], data["body"]) != (match["account"], match["text"]) for data in missed)
 
 
+def lacks_only_returned_changes(match: re.Match[str], results: list[Any]) -> bool:
+    """Otherwise a lower count of offline messages is a loss."""
+    if "was" not in match.groupdict():
+        return True
+    returned = re.findall(RETURNED_CHANGE, json.dumps(results, sort_keys=True))
+    return 0 < int(match["was"]) - int(match["now"]) <= len(returned)
+
+
+RETURNED_CHANGE = r'"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'
+OFFLINE_COUNT = r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"
 # A contact has a name from the sequence, in place of another one.
 CONTACT_HAS_GIVEN_NAME = r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$'
 
@@ -141,7 +151,7 @@ CORRECTIONS = [
         after=[r'"group\.(create|change|change-many)".*"room": true'],
         lines=[r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
                r'> group\.[\w-]+ > events: further .*"body": "<sentence>[^"]*", "from": "\w+@rooms\.',
-               r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
+               OFFLINE_COUNT],
         holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
     Correction(
         "an offline member gets the notice of a group's room before that of its end",
@@ -155,7 +165,7 @@ CORRECTIONS = [
         "the notices of a group's room have the group's name",
         "docs/groups.md", "`--name` sets the name that users see",
         after=[r'"group\.(create|change)".*"name"'],
-        lines=[r'> body( > #)?: was "<sentence>", is "<sentence> text\d+"$']),
+        lines=[r'> (body( > #)?|last-message-body): was "<sentence>", is "<sentence> text\d+"$']),
     Correction(
         "a further common group does not replace the name from group.add",
         "docs/groups.md", "`--name` sets the name under which the other members see it.",
@@ -170,7 +180,8 @@ CORRECTIONS = [
         "a group member's change is not returned with an error after a crash",
         "docs/groups.md", "A member appears under the nickname in their profile, and a later change of it reaches",
         after=[r'"group\.|"sheet\.import"', r'"restart": "SIGKILL"'],
-        lines=[r': (missing|lacks) .*"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'], diverges=True),
+        lines=[rf": (missing|lacks) .*{RETURNED_CHANGE}", OFFLINE_COUNT], holds=lacks_only_returned_changes,
+        diverges=True),
     Correction(
         "an account whose session has ended in a crash has been seen",
         "docs/accounts.md", "with their state and when each was last seen",
