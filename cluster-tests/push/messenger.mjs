@@ -73,10 +73,9 @@ const shows = (page, selector, expected) => until(async () => {
  * @param {string} name
  */
 async function turnTo(page, name) {
-  await until(async () => {
-    await page.click(`#chats a[href^="#${name}"]`);
-    return page.$(`#chats a[href^="#${name}"][aria-current=true]`);
-  });
+  const link = `#chats a[href^="#${name}"]`;
+  // On a phone, the open chat hides its link, and a further click would fail.
+  await until(async () => await page.$(`${link}[aria-current=true]`) ?? page.click(link));
 }
 
 /**
