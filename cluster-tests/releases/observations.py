@@ -18,7 +18,7 @@ RANDOM_KEY = re.compile(r"(^|_|-)(id|ids|token|secret|next|link|url|uri|code|ver
 KNOWN_VALUE = re.compile(r"(step|text|token)\d+|first|second|third|roster|carbons|bind|0000000.*|/.*|"
                          r"[\w.@]*example\.org(/.*)?|\d{3}|")
 # Hexadecimal digits, or an archive id.
-RANDOM_DIGITS = re.compile(r"[0-9a-f]{16,}|(?<![\w-])(?=[a-z-]*[A-Z])[\w-]{22}(?![\w-])")
+RANDOM_DIGITS = re.compile(r"[0-9a-f]{16,}|(?<![\w-])(?=[\w-]*[A-Z])[\w-]{22}(?![\w-])")
 # Times, and sizes that depend on them or on the length of an id.
 TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:[\d.]+)?Z?")
 MEASURED_KEY = re.compile(r"(^|_)(seconds|bytes|at|time|timestamp|since|age|expires|created|seen|until)$")
