@@ -151,6 +151,7 @@ CORRECTIONS = [
         after=[r'"group\.(create|change|change-many)".*"room": true'],
         lines=[r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
                r'> group\.[\w-]+ > events: further .*"body": "<sentence>[^"]*", "from": "\w+@rooms\.',
+               r'> group\.[\w-]+ > pushes: further .*"last-message-sender": "\w+@rooms\.',
                OFFLINE_COUNT],
         holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
     Correction(
@@ -162,20 +163,35 @@ CORRECTIONS = [
         lines=[r'muc#user\}x > item > @affiliation: was "none", is "member"$',
                r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "none", .*"@code": "101"']),
     Correction(
+        "an app that saves its bookmarks does not delete a group's room that it has not known",
+        "docs/groups.md", "bookmarks (saved rooms), and their apps join it.",
+        after=[r'"group\.(create|change|change-many)".*"room": true', r"<storage xmlns='storage:bookmarks'>"],
+        lines=[r'> items > item: further \{"<": "item", "@id": "\w+@rooms\.example\.org".*"@autojoin": "true"']),
+    Correction(
         "the notices of a group's room have the group's name",
         "docs/groups.md", "`--name` sets the name that users see",
         after=[r'"group\.(create|change)".*"name"'],
         lines=[r'> (body( > #)?|last-message-body): was "<sentence>", is "<sentence> text\d+"$']),
     Correction(
-        "a further common group does not replace the name from group.add",
+        "a further common group does not replace or hide the name from group.add",
         "docs/groups.md", "`--name` sets the name under which the other members see it.",
-        after=[r'"group\.add".*"name": "text', r'"group\.(create|add)"'],
+        after=[r'"group\.add".*"name": "text'],
         lines=[CONTACT_HAS_GIVEN_NAME]),
+    Correction(
+        "the name from group.add returns after the upgrade, if a nickname has replaced it through a further group",
+        "docs/groups.md", "`--name` sets the name under which the other members see it.",
+        after=[r'"group\.add".*"name": "text', r"protocol/nick'", r'"restart"'],
+        lines=[r': further \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": "text\d+"']),
     Correction(
         "a nickname does not replace the name from a spreadsheet",
         "docs/spreadsheet.md", "The person's full name.",
         after=[r'"sheet\.import"', r"protocol/nick'"],
         lines=[CONTACT_HAS_GIVEN_NAME]),
+    Correction(
+        "a profile does not replace the name from a spreadsheet, so a repeated import has nothing to change",
+        "docs/spreadsheet.md", "The person's full name.",
+        after=[r'"sheet\.import"', r"protocol/nick'|<vCard ", r'"sheet\.import"'],
+        lines=[r"> sheet\.import > result > (status: was 409, is 200|exit code: was 1, is 0)$"], diverges=True),
     Correction(
         "a group member's change is not returned with an error after a crash",
         "docs/groups.md", "A member appears under the nickname in their profile, and a later change of it reaches",
@@ -199,6 +215,12 @@ CORRECTIONS = [
         after=[r'"user\.befriend"|"profile\.change".*"name"'],
         lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was (null|"\w+"), is "\w+"$',
                r'> [\w/-]+: (further|missing) \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": ']),
+    Correction(
+        "a nickname that does not replace an administrator's name causes no push before that of a renamed group",
+        "docs/accounts.md", "The user's contacts are notified of the change.",
+        after=[r'"profile\.change".*"name"', r"protocol/nick'", r'"group\.change".*"name"'],
+        # The comparison pairs the only new push with the first of the release.
+        lines=[r'roster\}query > item > group > #: was "\w+", is "text\d+"$']),
 ]
 
 
