@@ -213,7 +213,7 @@ async function handleReport() {
   await fits(admin, "report");
   await press(admin, "Remove the message");
   await tick(admin, "I understand");
-  await send("message-removed", await admin.$eval("#submit", (button) => button.textContent), "td .badge", "Removed");
+  await send("message-removed", await admin.$eval("#submit", (button) => button.textContent), "td", "Removed since");
   await lacks(anna, "converse-muc", INSULT);
   await picture(ANNA, "removed");
 }
