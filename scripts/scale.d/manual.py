@@ -260,6 +260,11 @@ def write_positions(root: Path, results: dict[str, Any]) -> list[str]:
     return save(root, updated(root, {"docs/benchmarks.md": {"positions": text}}))
 
 
+def write_scale(root: Path, results: dict[str, Any]) -> list[str]:
+    """Returns the names of the files."""
+    return save(root, updated(root, {"docs/benchmarks.md": {"scale": scale_block(results)}}))
+
+
 def write(root: Path, results: dict[str, Any], scale: dict[str, Any] | None) -> list[str]:
     """Writes all files or none, and returns their names. The tables of servers have no columns of earlier builds."""
     results = results | {table: {name: results[table][name] for name in published.column_names(table)}
