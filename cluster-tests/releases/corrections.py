@@ -57,6 +57,13 @@ def lacks_only_returned_changes(match: re.Match[str], results: list[Any]) -> boo
     return 0 < int(match["was"]) - int(match["now"]) <= len(returned)
 
 
+def has_removed_a_marker(_match: re.Match[str], results: list[Any]) -> bool:
+    """Otherwise the missing retraction is that of a real message."""
+    text = json.dumps(results, sort_keys=True)
+    markers = re.findall(r'"@id": "(step\d+)"[^\[]*chat-markers:0\}displayed', text)
+    return any(f'"is_removed": true, "kind": "message", "message_id": "{marker}"' in text for marker in markers)
+
+
 RETURNED_CHANGE = r'"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'
 OFFLINE_COUNT = r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"
 # A contact has a name from the sequence, in place of another one.
@@ -209,6 +216,11 @@ CORRECTIONS = [
         after=[r"mark as read", r'"user\.ban"'],
         lines=[r"> user\.ban > result > \w+ > room_messages: was (?P<was>\d+), is (?P<now>\d+)$"],
         holds=lambda match, _: int(match["now"]) < int(match["was"]), diverges=True),
+    Correction(
+        "an erasure does not announce a read marker as a removed message",
+        "docs/accounts.md", "Also the person's traces in other accounts, rooms and nodes",
+        after=[r"mark as read", r'"user\.remove".*"(everywhere|room_messages)": true'],
+        lines=[r'> user\.remove > events: missing .*"kind": "retraction"'], holds=has_removed_a_marker, diverges=True),
     Correction(
         "a contact that the server has added has an administrator's name, or else the current one of its profile",
         "docs/accounts.md", "The user's contacts are notified of the change.",
