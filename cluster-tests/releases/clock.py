@@ -91,7 +91,9 @@ class ClockedServer(Server):
 
     def write_time(self) -> None:
         date = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(self.now()))
-        os.pwrite(self.file, f"{date}.{self.milliseconds % 1000:03}".encode(), 0)
+        # libfaketime truncates a float, so half a nanosecond is added. A clock that stands one nanosecond before a
+        # deadline would wake the waiting thread without end.
+        os.pwrite(self.file, f"{date}.{self.milliseconds % 1000:03}0000005".encode(), 0)
 
     def advance(self, milliseconds: int) -> None:
         """Moves the clock, and waits until the server has handled its due timers."""
