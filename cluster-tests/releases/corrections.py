@@ -64,6 +64,7 @@ def has_removed_a_marker(_match: re.Match[str], results: list[Any]) -> bool:
     return any(f'"is_removed": true, "kind": "message", "message_id": "{marker}"' in text for marker in markers)
 
 
+GROUP_GETS_ROOM = r'"group\.(create|change|change-many)".*"room": true'
 RETURNED_CHANGE = r'"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'
 OFFLINE_COUNT = r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"
 # A contact has a name from the sequence, in place of another one.
@@ -155,7 +156,7 @@ CORRECTIONS = [
     Correction(
         "those with whom a group's room begins are told of it, since some apps have no bookmarks",
         "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
-        after=[r'"group\.(create|change|change-many)".*"room": true'],
+        after=[GROUP_GETS_ROOM],
         lines=[r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "member", .*"@code": "101"',
                r'> group\.[\w-]+ > events: further .*"body": "<sentence>[^"]*", "from": "\w+@rooms\.',
                r'> group\.[\w-]+ > pushes: further .*"last-message-sender": "\w+@rooms\.',
@@ -164,7 +165,7 @@ CORRECTIONS = [
     Correction(
         "an offline member gets the notice of a group's room before that of its end",
         "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
-        after=[r'"group\.(create|change|change-many)".*"room": true',
+        after=[GROUP_GETS_ROOM,
                r'"group\.(change|change-many)".*"no_room": true'],
         # The comparison pairs the new notice with the only one of the release.
         lines=[r'muc#user\}x > item > @affiliation: was "none", is "member"$',
@@ -172,7 +173,7 @@ CORRECTIONS = [
     Correction(
         "an app that saves its bookmarks does not delete a group's room that it has not known",
         "docs/groups.md", "bookmarks (saved rooms), and their apps join it.",
-        after=[r'"group\.(create|change|change-many)".*"room": true', r"<storage xmlns='storage:bookmarks'>"],
+        after=[GROUP_GETS_ROOM, r"<storage xmlns='storage:bookmarks'>"],
         lines=[r'> items > item: further \{"<": "item", "@id": "\w+@rooms\.example\.org".*"@autojoin": "true"']),
     Correction(
         "the notices of a group's room have the group's name",
