@@ -8,6 +8,7 @@ import json
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from string import Template
 from typing import Any
 
 from session import Release
@@ -19,7 +20,8 @@ class Correction:
     # A page of the previous release, or a specification.
     source: str
     quote: str
-    # Patterns that steps must have matched in this order, up to the one that differs.
+    # Patterns that steps must have matched in this order, up to the one that differs. In them, `$text` stands for what
+    # the group `text` has matched in the line.
     after: list[str]
     # Patterns for the lines that report the difference.
     lines: list[str]
@@ -30,10 +32,12 @@ class Correction:
 
     def explains(self, line: str, steps: list[Any], results: list[Any]) -> bool:
         matches = (re.search(pattern, line) for pattern in self.lines)
-        if not any(match and self.holds(match, results) for match in matches):
-            return False
+        return any(match and self.holds(match, results) and self.is_caused_by(steps, match) for match in matches)
+
+    def is_caused_by(self, steps: list[Any], match: re.Match[str]) -> bool:
+        patterns = (Template(pattern).safe_substitute(match.groupdict()) for pattern in self.after)
         remaining = iter(map(json.dumps, steps))
-        return all(any(re.search(pattern, step) for step in remaining) for pattern in self.after)
+        return all(any(re.search(pattern, step) for step in remaining) for pattern in patterns)
 
 
 def was_never_delivered(match: re.Match[str], results: list[Any]) -> bool:
@@ -67,8 +71,9 @@ def has_removed_a_marker(_match: re.Match[str], results: list[Any]) -> bool:
 GROUP_GETS_ROOM = r'"group\.(create|change|change-many)".*"room": true'
 RETURNED_CHANGE = r'"@from": "\+groups@[^"]+", "@to": "[^"]+", "@type": "error"'
 OFFLINE_COUNT = r"> user\.show > result > .*offline_messages: was (?P<was>\d+), is (?P<now>\d+)$"
+CONTACT_NAME = r"(roster\}query > item > @name|contact\.list > result > .* > name)"
 # A contact has a name from the sequence, in place of another one.
-CONTACT_HAS_GIVEN_NAME = r'(roster\}query > item > @name|contact\.list > result > .* > name): was "\w+", is "text\d+"$'
+CONTACT_HAS_GIVEN_NAME = rf'{CONTACT_NAME}: was "\w+", is "(?P<text>text\d+)"$'
 
 CORRECTIONS = [
     Correction(
@@ -133,7 +138,7 @@ CORRECTIONS = [
         "docs/groups.md", "When you enable or restore the account, it is an ordinary member again.",
         after=[r"jabber:iq:roster'><item [^>]*name=", r'"user\.(disable|disable-many|trash|ban)"',
                r'"(user\.(enable|enable-many|restore|unban)|sheet\.import)"'],
-        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was (null|"\w+"), is "\w+"$']),
+        lines=[rf'{CONTACT_NAME}: was (null|"\w+"), is "\w+"$']),
     Correction(
         "chat.read accepts the empty id that chat.list returns",
         "docs/api.md", "It also appears as `id` or `last_id` in lists",
@@ -163,10 +168,9 @@ CORRECTIONS = [
                OFFLINE_COUNT],
         holds=lambda match, _: "was" not in match.groupdict() or int(match["now"]) > int(match["was"])),
     Correction(
-        "an offline member gets the notice of a group's room before that of its end",
+        "an offline member gets the notice of a group's room before that of the membership's end",
         "docs/groups.md", "To make users join a default room automatically (autojoin), give their group a room.",
-        after=[GROUP_GETS_ROOM,
-               r'"group\.(change|change-many)".*"no_room": true'],
+        after=[GROUP_GETS_ROOM, r'"group\.(change|change-many)".*"no_room": true|"group\.(remove|move|move-all)"'],
         # The comparison pairs the new notice with the only one of the release.
         lines=[r'muc#user\}x > item > @affiliation: was "none", is "member"$',
                r': further \{.*"@from": "\w+@rooms\..*"body": .*"@affiliation": "none", .*"@code": "101"']),
@@ -183,17 +187,17 @@ CORRECTIONS = [
     Correction(
         "a further common group does not replace or hide the name from group.add",
         "docs/groups.md", "`--name` sets the name under which the other members see it.",
-        after=[r'"group\.add".*"name": "text'],
+        after=[r'"group\.add".*"name": "$text"'],
         lines=[CONTACT_HAS_GIVEN_NAME]),
     Correction(
         "the name from group.add returns after the upgrade, if a nickname has replaced it through a further group",
         "docs/groups.md", "`--name` sets the name under which the other members see it.",
-        after=[r'"group\.add".*"name": "text', r"protocol/nick'", r'"restart"'],
-        lines=[r': further \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": "text\d+"']),
+        after=[r'"group\.add".*"name": "$text"', r"protocol/nick'", r'"restart"'],
+        lines=[r': further \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": "(?P<text>text\d+)"']),
     Correction(
         "a nickname does not replace the name from a spreadsheet",
         "docs/spreadsheet.md", "The person's full name.",
-        after=[r'"sheet\.import"', r"protocol/nick'"],
+        after=[r'"sheet\.import".*\b$text\b', r"protocol/nick'"],
         lines=[CONTACT_HAS_GIVEN_NAME]),
     Correction(
         "a profile does not replace the name from a spreadsheet, so a repeated import has nothing to change",
@@ -226,14 +230,14 @@ CORRECTIONS = [
         "a contact that the server has added has an administrator's name, or else the current one of its profile",
         "docs/accounts.md", "The user's contacts are notified of the change.",
         after=[r'"user\.befriend"|"profile\.change".*"name"'],
-        lines=[r'(roster\}query > item > @name|contact\.list > result > .* > name): was (null|"\w+"), is "\w+"$',
+        lines=[rf'{CONTACT_NAME}: was (null|"\w+"), is "\w+"$',
                r'> [\w/-]+: (further|missing) \{"<": "iq", .*"@type": "set", "\{jabber:iq:roster\}query".*"@name": ']),
     Correction(
         "a nickname that does not replace an administrator's name causes no push before that of a renamed group",
         "docs/accounts.md", "The user's contacts are notified of the change.",
-        after=[r'"profile\.change".*"name"', r"protocol/nick'", r'"group\.change".*"name"'],
+        after=[r'"profile\.change".*"name"', r"protocol/nick'", r'"group\.change".*"name": "$text"'],
         # The comparison pairs the only new push with the first of the release.
-        lines=[r'roster\}query > item > group > #: was "\w+", is "text\d+"$']),
+        lines=[r'roster\}query > item > group > #: was "\w+", is "(?P<text>text\d+)"$']),
 ]
 
 
