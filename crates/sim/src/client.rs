@@ -109,8 +109,7 @@ pub(crate) struct SimClient {
     /// The available contacts at the other cluster.
     remote_contacts: BTreeSet<Box<str>>,
     room_state: Option<muc::SimOccupant>,
-    /// The stream on which it has posted many lines and left the room, and the number of the first line.
-    posted_lines: Option<(u64, u64)>,
+    posted_lines: Option<muc::PostedLines>,
     /// `None` if it is no phone.
     phone: Option<phone::PhoneState>,
 }

@@ -6,7 +6,7 @@ use crate::context::{SimContext, SimMessageId};
 use crate::devices::{NodeNotification, SubscriptionState};
 use crate::history::ObservedDelivery;
 use crate::member::DOMAIN;
-use stentor_engine::EntityKey;
+use stentor_engine::{EntityKey, StoreWrite, WriteSet};
 use stentor_xmpp::{BareJid, IqType, Stanza, ns};
 
 /// The prefix of the ids of items, and of the requests that publish them. The [`SimMessageId`] follows.
@@ -42,11 +42,37 @@ fn notified_item(stanza: &str) -> Option<SimMessageId> {
     item(rest.split('\'').next()?)
 }
 
+/// The client with a stable resource to which the message in this log entry is addressed.
+fn addressed_client(entry: &str) -> Option<usize> {
+    let (_, rest) = entry.split_once("<message to='")?;
+    rest.split('\'').next()?.split_once("/r")?.1.parse().ok()
+}
+
 impl SimContext {
-    /// A stanza was sent to a client's stream without management. If its login is abandoned, the account keeps a
-    /// notification only up to half of its quota (`docs/protocol.md`).
+    /// A stanza was sent to a client's stream without management.
     pub(crate) fn record_handed_over(&mut self, client: usize, stanza: &[u8]) {
         self.history.handed_over(stanza, self.queue.now());
+        self.record_unkept_notification(client, stanza);
+    }
+
+    /// An account removes an entry in the write that appends it, as it does for a stream without management. The
+    /// session may never get the stanza, if a process dies or a link is full.
+    pub(crate) fn record_entries_settled_at_once(&mut self, set: &WriteSet) {
+        for write in &set.writes {
+            if let StoreWrite::Amend { id, value: None } = write
+                && let Some(entry) = set.writes.iter().find_map(|write| match write {
+                    StoreWrite::Append(append) if append.id == *id => Some(&append.value),
+                    _ => None,
+                })
+                && let Some(client) = addressed_client(&String::from_utf8_lossy(entry))
+            {
+                self.record_unkept_notification(client, entry);
+            }
+        }
+    }
+
+    /// If a login is abandoned, the account keeps a notification only up to half of its quota (`docs/protocol.md`).
+    fn record_unkept_notification(&mut self, client: usize, stanza: &[u8]) {
         if self.abandoned_resources.is_none() || self.plan.has_room_in_inboxes() {
             return;
         }

@@ -68,6 +68,16 @@ fn has_small_links(sim: &SimContext) -> bool {
     sim.plan.link_limits.events_max < LinkLimits::default().events_max
 }
 
+/// The lines that a client has posted just before it left the room.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PostedLines {
+    stream: u64,
+    /// The number of the first line.
+    first: u64,
+    /// The number of slots that had changed their owner by then.
+    moves: u64,
+}
+
 impl SimClient {
     pub(super) fn uses_room(&self) -> bool {
         self.index < OCCUPANTS && self.is_available
@@ -161,22 +171,25 @@ impl SimClient {
 
     /// Posts many lines and leaves at once, as a bot does.
     fn post_lines_and_leave(&mut self, sim: &mut SimContext) {
-        self.posted_lines = Some((self.streams, self.sent + 1));
+        self.posted_lines =
+            Some(PostedLines { stream: self.streams, first: self.sent + 1, moves: sim.coverage.moved });
         for _ in 0..LINE_COUNT {
             self.send_groupchat_with_id(LINE, sim);
         }
         self.leave_room(sim);
     }
 
-    /// Checks an error from the room. If the first line was accepted, only a fault can remove the client before its last.
+    /// Checks an error from the room. If the first line was accepted, only a fault or a move of the account can
+    /// remove the client before its last (`docs/protocol.md`).
     fn check_room_error(&self, error: &Stanza, bytes: &[u8], sim: &mut SimContext) {
-        let Some((stream, first)) = self.posted_lines else { return };
+        let Some(PostedLines { stream, first, moves }) = self.posted_lines else { return };
         let coverage = &sim.coverage;
         let had_fault =
             coverage.kills + coverage.failed_commits + coverage.refused_commits + coverage.faults > 0;
         if let Some(id) = error.id().filter(|id| id.starts_with(LINE))
             && stream == self.streams
             && !had_fault
+            && moves == coverage.moved
             && sim.history.position_in_room(RoomMessageId { client: self.index, n: first }) > 0
             && String::from_utf8_lossy(bytes).contains("<not-acceptable")
         {
