@@ -1,6 +1,6 @@
-//! Resends presence that may have been lost. Presence is not logged. So it is lost with its member, and refused if a
-//! link is full, or if the gate of a busy user is full. Contacts that may have missed some get the current state, and
-//! are probed for theirs. This happens once, a moment later, and not for all users at the same time.
+//! Resends presence that may have been lost. Presence is not logged. So it is lost with its member or with a refused
+//! write, and refused if a link is full, or if the gate of a busy user is full. Contacts that may have missed some get
+//! the current state, and are probed for theirs. This happens once, a moment later, and not for all users at the same time.
 //!
 //! A refused stanza concerns one contact, a take-over all of them. If the retry is refused too, another retry
 //! follows. So both sides agree once there is capacity.
@@ -176,7 +176,7 @@ impl User {
     /// Schedules a resync with all contacts, and keeps the record of what clients were notified of. Returns whether a
     /// client is available.
     pub(crate) fn schedule_full_resync(&mut self, effects: &mut Effects) -> bool {
-        let is_due = self.hosts.is_clustered && self.resources.iter().any(|r| r.presence.is_some());
+        let is_due = self.resources.iter().any(|r| r.presence.is_some());
         if is_due {
             self.pending_presence.is_full_resync_due = true;
             UserTimer::ResyncAll.ensure(u64::from(self.jid_hash()) % RESYNC_JITTER, effects);

@@ -9,6 +9,8 @@ const A2: &str = "alice@a.example/y";
 const B: &str = "bob@b.example/x";
 const ALICE: &str = "alice@a.example";
 const BOB: &str = "bob@b.example";
+/// Bob gets this within four seconds of a reload of Alice.
+const REPEATED_PRESENCE: &str = "<presence to='bob@b.example' from='alice@a.example/x'/>";
 
 fn chat(to: &str, body: &str) -> String {
     format!("<message type='chat' to='{to}' id='{body}'><body>{body}</body></message>")
@@ -35,6 +37,36 @@ fn contacts_do_not_notice_a_reattached_session() {
     scenario.assert_received(A, &["<iq …type='result' id='p'/>", "handled 3"]);
     scenario.sends(B, &format!("<presence type='probe' to='{ALICE}'/>"));
     scenario.assert_received(B, &["<presence to='bob@b.example/x' from='alice@a.example/x'/>"]);
+}
+
+#[test]
+fn single_server_repeats_the_presence_that_a_refused_commit_may_have_lost() {
+    let mut scenario = friends();
+    scenario.sends(B, "<presence><show>chat</show></presence>");
+    scenario.clear();
+    scenario.reloads(ALICE);
+    scenario.advance_time(4);
+    scenario.assert_received(B, &[REPEATED_PRESENCE]);
+    assert!(scenario.take(A).iter().any(|stanza| stanza.contains("<show>chat</show>")));
+}
+
+#[test]
+fn contact_sees_the_user_again_if_a_cancellation_is_lost_with_its_stream() {
+    let mut scenario = friends();
+    scenario.come_online(&[A2]);
+    scenario.clear();
+    scenario.begins_race();
+    scenario.sends(A2, &format!("<presence type='unsubscribed' to='{BOB}'/>"));
+    scenario.vanishes(A2);
+    scenario.takes_over(&key(ALICE));
+    scenario.ends_race();
+    scenario.advance_time(14);
+    let mut seen = scenario.take(B);
+    seen.retain(|stanza| stanza.contains(A));
+    assert_eq!(
+        seen,
+        ["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>", REPEATED_PRESENCE]
+    );
 }
 
 #[test]
@@ -91,6 +123,7 @@ fn second_reload_waits_the_full_time() {
     scenario.reloads(ALICE);
     scenario.vanishes(A);
     scenario.advance_time(9);
+    scenario.assert_received(B, &[REPEATED_PRESENCE]);
     scenario.reloads(ALICE);
     scenario.advance_time(9);
     scenario.assert_received(B, &[]);
@@ -125,7 +158,7 @@ fn logged_message_is_not_handled_twice() {
     assert_eq!(scenario.log(ALICE).len(), 1);
     scenario.loses_forwards = false;
     scenario.advance_time(6);
-    scenario.assert_received(B, &["…<body>1<…"]);
+    scenario.assert_received(B, &[REPEATED_PRESENCE, "…<body>1<…"]);
 }
 
 #[test]
@@ -142,11 +175,12 @@ fn delivered_entry_is_not_sent_again() {
     scenario.acks(A, 2);
     scenario.advance_time(10);
     assert_eq!(scenario.log(ALICE), Vec::<String>::new());
+    scenario.assert_received(A, &["<presence …from='bob@b.example/x'/>"]);
     // A resumed stream does not get an acknowledged message again either.
     scenario.sends(B, &chat(ALICE, "3"));
-    scenario.acks(A, 3);
+    scenario.acks(A, 4);
     scenario.take(A);
-    scenario.resumes(A, 3);
+    scenario.resumes(A, 4);
     scenario.reloads(ALICE);
     scenario.assert_received(A, &["resumed, …"]);
 }

@@ -378,7 +378,7 @@ fn resumable_stream_moves_with_its_user() {
     scenario.hands_over_and_attaches(ALICE);
     scenario.sends(B, &chat(ALICE, "5"));
     scenario.hands_over_and_attaches(ALICE);
-    scenario.assert_received(B, &[]);
+    scenario.assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/x'/>"]);
     scenario.resumes(A, 2);
     let got = scenario.take(A);
     assert_eq!(got.first().map(String::as_str), Some("resumed, handled 1, acknowledged 2"));
@@ -394,8 +394,13 @@ fn resumable_stream_moves_with_its_user() {
     scenario.clear();
     scenario.hands_over_and_attaches(ALICE);
     scenario.advance_time(601);
-    scenario
-        .assert_received(B, &["<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>"]);
+    scenario.assert_received(
+        B,
+        &[
+            "<presence to='bob@b.example' from='alice@a.example/x'/>",
+            "<presence to='bob@b.example' from='alice@a.example/x' type='unavailable'/>",
+        ],
+    );
 }
 
 #[test]
