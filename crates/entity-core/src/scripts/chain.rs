@@ -106,7 +106,8 @@ type WebResponse = Option<Result<Value, String>>;
 /// An invocation that waits for a web service, or is about to be run again.
 struct SuspendedInvocation {
     number: u64,
-    /// The id of the pending request. A response to an earlier entity of this address has another id.
+    /// The id of the pending request. A response to an earlier entity of this address has another id, even if the wall
+    /// clock has stood still or was set back.
     id: String,
     /// The stanza, and its bytes, by which the invocation is recognised.
     stanza: (Stanza, Bytes),
@@ -253,7 +254,7 @@ impl ScriptRunner {
                     responses.push((script.name.clone(), hook, request.service.clone(), None));
                     self.request_count += 1;
                     let number = self.request_count;
-                    let id = format!("{}-{}", to.now.unix, self.request_count);
+                    let id = format!("{}-{}-{number}", to.now.unix, to.now.monotonic);
                     let service_request =
                         ScriptServiceRequest { id: id.clone(), script: script.name.clone(), request };
                     send_request(&service_request, owner, hosts, to.out);

@@ -344,6 +344,22 @@ fn accounts_of_a_host_share_a_counter() {
 }
 
 #[test]
+fn response_from_before_a_reload_decides_nothing_while_the_wall_clock_stands_still() {
+    let mut scenario = with_script(ScriptHook::Sent, calls_service);
+    scenario.enables_sm(ALICE, true);
+    writes(&mut scenario, ALICE, BOB, "chat", "one");
+    let earlier = std::mem::take(&mut scenario.calls);
+    scenario.now.monotonic += 1;
+    scenario.reloads("alice@a.example");
+    let later = std::mem::replace(&mut scenario.calls, earlier);
+    assert_eq!(scenario.service_responds(), 1);
+    scenario.assert_received(BOB, &[]);
+    scenario.calls = later;
+    scenario.service_responds();
+    scenario.assert_received(BOB, &["…<body>one…"]);
+}
+
+#[test]
 fn counter_of_the_host_works_in_rooms() {
     let mut scenario = with_script(ScriptHook::RoomMessage, two_an_hour);
     writes(&mut scenario, BOB, ROOM, "groupchat", "one");
