@@ -426,9 +426,10 @@ impl ReliableDelivery {
         Some(SettledEntry { id, is_archived, dedup_key, stream_position })
     }
 
-    /// Forgets the dedup key of a refused message. Its client has the error, and may send the message again.
+    /// Forgets the dedup key of a refused message. Its client has the error, and may send the message again. Only one
+    /// copy is removed: after a load, a later attempt that was accepted can have the same key.
     pub fn forget_dedup_key(&mut self, dedup_key: DedupKey) {
-        self.dedup_cache.forget(dedup_key);
+        self.dedup_cache.take(dedup_key);
     }
 
     /// The number of confirmed messages whose entries are not settled in the log yet.

@@ -1,7 +1,7 @@
 //! Errors in response to reliable messages. They are stored as durably as the messages.
 
 use std::collections::BTreeSet;
-use stentor_engine::EntityCommand;
+use stentor_engine::{EntityCommand, PeerEvent};
 use stentor_entity_core::UserLimits;
 use stentor_scenarios::{Scenario, error};
 
@@ -162,6 +162,69 @@ fn message_rejected_after_delivery_may_be_resent() {
     scenario.sends(B, &message);
     scenario.sends(B, &message);
     assert_eq!(scenario.take(A).len(), 1, "it is tried once more");
+}
+
+/// `B` is online. Another client of its account is slow, so that errors stay in the log after `B` has them.
+fn with_slow_client(mut scenario: Scenario) -> Scenario {
+    const SLOW: &str = "bob@b.example/slow";
+    scenario.come_online(&[B, SLOW]);
+    scenario.enables_sm(SLOW, true);
+    for _ in 0..UserLimits::default().unacknowledged_stanzas_max {
+        scenario.sends(SLOW, "<iq type='get' id='p'><ping xmlns='urn:xmpp:ping'/></iq>");
+    }
+    scenario.sends(B, &normal(SLOW, "0"));
+    scenario
+}
+
+fn with_origin_id(to: &str) -> String {
+    let origin = "<origin-id xmlns='urn:xmpp:sid:0' id='1'/>";
+    format!("<message to='{to}' id='1'><body>1</body>{origin}</message>")
+}
+
+#[test]
+fn error_of_the_first_attempt_leaves_the_dedup_key_of_the_second() {
+    const A: &str = "alice@a.example/x";
+    let mut scenario = with_slow_client(Scenario::new());
+    let message = with_origin_id("alice@a.example");
+    scenario.sends(B, &message);
+    assert_eq!(errors(&scenario.take(B)), [1]);
+    scenario.come_online(&[A]);
+    scenario.sends(B, &message);
+    assert_eq!(scenario.take(A).len(), 1);
+
+    scenario.advance_time(20);
+    scenario.restarts_as_planned();
+    scenario.come_online(&[A, B]);
+    scenario.sends(B, &message);
+    scenario.assert_received(A, &[]);
+}
+
+/// The dedup key of the first attempt is still stored then.
+#[test]
+fn message_that_both_servers_refused_may_be_resent_after_a_reload() {
+    const ROMEO: &str = "romeo@there.example";
+    let blocking = |verb: &str| {
+        format!("<iq type='set' id='b'><{verb} xmlns='urn:xmpp:blocking'><item jid='{ROMEO}'/></{verb}></iq>")
+    };
+    let mut scenario = with_slow_client(Scenario::federated(&[]));
+    let message = with_origin_id(ROMEO);
+    scenario.sends(B, &message);
+    let link = scenario.reaches("there.example");
+    assert_eq!(scenario.sent_to_remote().len(), 1);
+    scenario.peer_event("there.example", PeerEvent::Handled(link, 1));
+    scenario.advance_time(20);
+    let head = format!("<message from='{ROMEO}' to='{B}' type='error' id='1'>");
+    scenario.arrives(&error(&head, "wait", "resource-constraint"));
+    for stanza in [&blocking("block"), &message, &blocking("unblock")] {
+        scenario.sends(B, stanza);
+    }
+    assert_eq!(errors(&scenario.take(B)), [1, 1]);
+
+    scenario.advance_time(20);
+    scenario.reloads("bob@b.example");
+    scenario.sends(B, &message);
+    let sent = scenario.sent_to_remote();
+    assert_eq!(sent.iter().filter(|stanza| stanza.contains("<origin-id")).count(), 1, "{sent:?}");
 }
 
 /// Without stream management, errors are not guaranteed, and the stream continues.
