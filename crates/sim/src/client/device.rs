@@ -58,6 +58,9 @@ impl SimContext {
     /// An account removes an entry in the write that appends it, as it does for a stream without management. The
     /// session may never get the stanza, if a process dies or a link is full.
     pub(crate) fn record_entries_settled_at_once(&mut self, set: &WriteSet) {
+        if !self.may_drop_notifications() {
+            return;
+        }
         for write in &set.writes {
             if let StoreWrite::Amend { id, value: None } = write
                 && let Some(entry) = set.writes.iter().find_map(|write| match write {
@@ -72,8 +75,12 @@ impl SimContext {
     }
 
     /// If a login is abandoned, the account keeps a notification only up to half of its quota (`docs/protocol.md`).
+    fn may_drop_notifications(&self) -> bool {
+        self.abandoned_resources.is_some() && !self.plan.has_room_in_inboxes()
+    }
+
     fn record_unkept_notification(&mut self, client: usize, stanza: &[u8]) {
-        if self.abandoned_resources.is_none() || self.plan.has_room_in_inboxes() {
+        if !self.may_drop_notifications() {
             return;
         }
         let text = String::from_utf8_lossy(stanza);
