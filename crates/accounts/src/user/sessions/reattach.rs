@@ -154,7 +154,7 @@ impl User {
     }
 
     /// Handles an event from a session that is not attached. If the session is unknown, its event was sent before the
-    /// slot moved, or before this user was loaded. Then it is asked once to attach again.
+    /// slot moved, or before this user was loaded. In the second case, it is asked once to attach again.
     pub(crate) fn on_unknown_session(&mut self, session: SessionKey, attachment: u64, effects: &mut Effects) {
         if self.resources.iter().any(|resource| resource.session == Some(session)) {
             // The session has attached again, but had sent this event before.
@@ -164,6 +164,11 @@ impl User {
             // The session was detached, because a message to it was lost. Its client should resume the stream.
             let error = StreamError::new(StreamCondition::ConnectionTimeout);
             return effects.send_to_session(session, ToSession::End(error));
+        }
+        if epoch_of(attachment) < epoch_of(self.last_attachment) {
+            // Its member makes it attach after each move. A second handover could reach the next owner after this one
+            // has sent more stanzas. The client's count for those would then acknowledge the next owner's messages.
+            return;
         }
         if !self.unknown_sessions.contains(&session) {
             self.request_reattach(session, effects);

@@ -270,15 +270,18 @@ fn unconfirmed_presence_survives_two_takeovers() {
     scenario.assert_received(A, &["…<body>2<…"]);
 }
 
+/// Its member makes it attach. A second handover could reach the next owner, with a count that is too low by then.
 #[test]
-fn unknown_session_attaches_when_it_sends() {
+fn late_session_is_not_asked_for_a_second_handover() {
     let mut scenario = friends();
     scenario.enables_sm(A, true);
     scenario.moves(ALICE);
     scenario.gathered(ALICE);
     scenario.clear();
-    // The first stanza makes the session attach. It is handled exactly once.
     scenario.sends(A, &chat(BOB, "1"));
+    scenario.assert_received(A, &[]);
+    // The stanza is in the handover, and is handled exactly once.
+    scenario.attaches(A);
     scenario.requests_ack(A);
     let got: Vec<_> = scenario.take(B).into_iter().filter(|stanza| stanza.starts_with("<message")).collect();
     assert_eq!(got.len(), 1, "{got:?}");
