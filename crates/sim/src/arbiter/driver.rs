@@ -266,6 +266,11 @@ impl ArbiterDriver for SimDriver<'_> {
         if let OutgoingEffect::Session(session, ToSession::Attached { inbound, .. }) = effect {
             sim.presence.on_replay(*session, *inbound);
         }
+        if let OutgoingEffect::Session(session, ToSession::Bound { jid, .. }) = effect
+            && let Some(listeners) = &mut sim.listeners
+        {
+            listeners.push.record_bound(jid, session.serial);
+        }
         if let OutgoingEffect::Event(key, event) = effect {
             sim.trace(|| format!("{} -> {}: {event:?}", owner.jid(), key.jid()));
             sim.history.on_effect_sent(key, event, &mut sim.coverage);

@@ -39,7 +39,8 @@ impl SimClient {
             self.phone = Some(PhoneState::Requesting("disable"));
             return;
         }
-        listeners.push.record_asleep(self.index, self.account, self.connection(), name == "enable");
+        let login = self.jid.clone().zip(self.connection());
+        listeners.push.record_asleep(self.index, self.account, login, name == "enable");
         self.phone = Some(PhoneState::Asleep);
         self.drop_connection(sim);
     }

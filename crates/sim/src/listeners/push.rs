@@ -10,7 +10,7 @@ use crate::context::{SimContext, SimMessageId};
 use crate::coverage::Coverage;
 use crate::history::MessageHistory;
 use std::collections::BTreeMap;
-use stentor_xmpp::{Jid, Stanza, ns};
+use stentor_xmpp::{FullJid, Jid, Stanza, ns};
 
 /// The address of the push service.
 pub(crate) const SERVICE: &str = "push@example.org";
@@ -20,7 +20,9 @@ pub(crate) const SERVICE: &str = "push@example.org";
 struct SleepingPhone {
     account: u64,
     is_enabled: bool,
-    /// Its last connection, until its account knows that this has ended.
+    /// Its resource, and the connection on which it has fallen asleep.
+    last_login: Option<(FullJid, u64)>,
+    /// The connection that has its resource, until its account knows that this has ended.
     connection: Option<u64>,
     /// The messages that others have sent to its account meanwhile.
     messages: Vec<SimMessageId>,
@@ -38,10 +40,23 @@ impl PushChecker {
         &mut self,
         client: usize,
         account: u64,
-        connection: Option<u64>,
+        last_login: Option<(FullJid, u64)>,
         is_enabled: bool,
     ) {
-        self.0.insert(client, SleepingPhone { account, connection, is_enabled, ..SleepingPhone::default() });
+        let connection = last_login.as_ref().map(|(_, connection)| *connection);
+        let phone = SleepingPhone { account, last_login, connection, is_enabled, ..SleepingPhone::default() };
+        self.0.insert(client, phone);
+    }
+
+    /// An account has bound this resource. If a partition has delayed the request of an earlier connection, the phone
+    /// seems connected again.
+    pub(crate) fn record_bound(&mut self, jid: &FullJid, connection: u64) {
+        for phone in self.0.values_mut() {
+            if phone.last_login.as_ref().is_some_and(|(own, last)| own == jid && connection < *last) {
+                phone.connection = Some(connection);
+                phone.messages.clear();
+            }
+        }
     }
 
     /// An account learns that this connection has ended.
