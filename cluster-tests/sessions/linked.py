@@ -116,6 +116,9 @@ class LinkedServer(servers.Server):  # type: ignore[misc]
 
 
 class Stentor(LinkedServer, setups.Stentor):
+    # An app reads only while its story acts, so it can leave the server's ping unanswered for minutes.
+    limits = setups.Stentor.limits + "\nidle_seconds = 86_400"
+
     def configure(self) -> None:
         routes = ", ".join(f'"{domain}" = "127.0.0.1:{self.link.port}"' for domain in self.remote_domains)
         self.federation = (f'listen = ["127.0.0.1:{self.servers_port}"]\nlisten_tls = []\n'
