@@ -178,7 +178,9 @@ CORRECTIONS = [
         "an app that saves its bookmarks does not delete a group's room that it has not known",
         "docs/groups.md", "bookmarks (saved rooms), and their apps join it.",
         after=[GROUP_GETS_ROOM, r"<storage xmlns='storage:bookmarks'>"],
-        lines=[r'> items > item: further \{"<": "item", "@id": "\w+@rooms\.example\.org".*"@autojoin": "true"']),
+        lines=[r'> items > item: further \{"<": "item", "@id": "\w+@rooms\.example\.org".*"@autojoin": "true"',
+               r'storage > conference: further \{"<": "conference", "@autojoin": "true", '
+               r'"@jid": "\w+@rooms\.example\.org"']),
     Correction(
         "the notices of a group's room have the group's name",
         "docs/groups.md", "`--name` sets the name that users see",
@@ -204,6 +206,12 @@ CORRECTIONS = [
         "docs/spreadsheet.md", "The person's full name.",
         after=[r'"sheet\.import"', r"protocol/nick'|<vCard ", r'"sheet\.import"'],
         lines=[r"> sheet\.import > result > (status: was 409, is 200|exit code: was 1, is 0)$"], diverges=True),
+    Correction(
+        "the exported list has an administrator's name, so its import does not replace that with the profile's",
+        "docs/spreadsheet.md", "The person's full name.",
+        after=[r'"(profile\.change|sheet\.import)".*\b$text\b', r"protocol/nick'|<vCard "],
+        lines=[r'> sheet\.export > result > body > csv: was "(?P<start>.*)text\d+(?P<end>\\".*)", '
+               r'is "(?P=start)(?P<text>text\d+)(?P=end)"$']),
     Correction(
         "a group member's change is not returned with an error after a crash",
         "docs/groups.md", "A member appears under the nickname in their profile, and a later change of it reaches",
