@@ -25,11 +25,11 @@ use crate::limits::PEM_BYTES_MAX;
 /// The format of certificates and keys, for messages.
 const PEM: &str = "a PEM file";
 
-/// The keys with which ring can sign.
-const KEYS: &str = "RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
+/// The keys with which rustls can sign.
+const KEYS: &str = "RSA of 2048 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
 
-/// The sizes of RSA keys with which ring can sign.
-const RSA_BITS: RangeInclusive<usize> = 2_048..=4_096;
+/// The sizes of RSA keys with which rustls can sign.
+const RSA_BITS: RangeInclusive<usize> = 2_048..=8_192;
 
 /// `id-on-dnsSRV` (RFC 4985).
 const SRV_NAME: &str = "1.3.6.1.5.5.7.8.7";
@@ -313,7 +313,7 @@ impl<'a> FileChecker<'a> {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
         let certificate = certificate.display();
         let key_file = key_file.display();
         if let Err(error) = provider.key_provider.load_private_key(key.clone_key()) {

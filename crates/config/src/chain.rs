@@ -12,7 +12,7 @@ pub fn sort_chain(
     chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'static>,
 ) -> Vec<CertificateDer<'static>> {
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
     let signing = provider.key_provider.load_private_key(key.clone_key()).ok();
     let Some(own) = signing.as_ref().and_then(|key| key.public_key()) else { return chain };
     let mut rest = chain;

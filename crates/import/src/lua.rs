@@ -17,7 +17,7 @@ pub enum LuaValue {
     /// A number.
     Number(f64),
     /// A string, which is bytes. Most are short, and need no allocation.
-    Text(SmallVec<[u8; 32]>),
+    Text(SmallVec<u8, 32>),
     /// A table: the values by position, and the others with their keys.
     Table(Vec<Self>, Vec<(Self, Self)>),
 }
@@ -175,7 +175,7 @@ impl<R: Read> LuaParser<R> {
 
     /// A field of a table, with its key if it has one.
     fn parse_field(&mut self, depth: usize) -> SyntaxResult<(Option<LuaValue>, LuaValue)> {
-        if let Some(key) = self.0.take_between(b"[\"", b"\"] = ").map(SmallVec::from_slice) {
+        if let Some(key) = self.0.take_between(b"[\"", b"\"] = ").map(SmallVec::from) {
             self.0.count_value(depth)?;
             return Ok((Some(LuaValue::Text(key)), self.parse_value(depth)?));
         } else if self.0.accept(b'[')? {
@@ -196,12 +196,12 @@ impl<R: Read> LuaParser<R> {
 
     fn parse_string(&mut self) -> SyntaxResult<LuaValue> {
         if let Some(text) = self.0.take_between(b"\"", b"\"") {
-            return Ok(LuaValue::Text(SmallVec::from_slice(text)));
+            return Ok(LuaValue::Text(SmallVec::from(text)));
         }
         let quote = self.0.take()?;
         let mut bytes = SmallVec::new();
         loop {
-            bytes.extend_from_slice(self.0.take_run(|byte| byte != quote && byte != b'\\'));
+            bytes.extend(self.0.take_run(|byte| byte != quote && byte != b'\\'));
             match self.0.take()? {
                 b'\\' => bytes.push(self.parse_escape()?),
                 byte if byte == quote => return Ok(LuaValue::Text(bytes)),

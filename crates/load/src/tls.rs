@@ -19,7 +19,7 @@ pub(crate) enum TrustPolicy {
 
 /// Creates the connector for TLS connections. TLS sessions are not resumed, so each login does a full handshake.
 pub(crate) fn connector(trust: TrustPolicy, is_direct_tls: bool) -> io::Result<TlsConnector> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match trust {
         TrustPolicy::Anyone => Arc::new(InsecureCertVerifier(provider.clone())),
         TrustPolicy::Certificates(certificates) => {

@@ -4,8 +4,8 @@
 //! the server's certificate. The members' secret is long-lived, so only TLS 1.3 gets tickets: it exchanges keys again
 //! when it resumes, and the secret cannot decrypt recorded traffic.
 
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
-use ring::hmac::{self, HMAC_SHA256};
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::hmac::{self, HMAC_SHA256};
 
 /// A ticket is valid for at least this many seconds, and for less than twice as many.
 pub(crate) const DAY: u32 = 86_400;

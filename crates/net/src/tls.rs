@@ -6,7 +6,7 @@ use crate::keyring::{
 };
 use arc_swap::ArcSwap;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, TrustAnchor, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -242,7 +242,7 @@ fn configs(
     source: Box<dyn CertificateSource>,
     min_version: MinTlsVersion,
 ) -> Result<TlsConfigs, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let mut all_cas = RootCertStore::empty();
     let mut configured = Vec::new();
     for HostCertificate { domain, chain, key, client_cas, client_crls, client_common_names } in hosts {

@@ -69,7 +69,7 @@ fn client_with(
         roots.add(certificate.clone()).unwrap();
     }
     // The client offers the suites of TLS 1.3 even if it does not offer that version.
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
     let config =
         ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(versions).unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
@@ -124,7 +124,8 @@ fn replaced_certificate_ends_resumption() {
     let next = || connect(&certificates, &client, "a.example").1;
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Full));
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));
-    let key = CertifiedKey::from_der(new.chain.clone(), new.key, &rustls::crypto::ring::default_provider());
+    let key =
+        CertifiedKey::from_der(new.chain.clone(), new.key, &rustls::crypto::aws_lc_rs::default_provider());
     *source.0.lock().unwrap() = Some(Arc::new(key.unwrap()));
     assert_eq!(next().peer_certificates(), Some(&*new.chain));
     assert_eq!(next().handshake_kind(), Some(HandshakeKind::Resumed));

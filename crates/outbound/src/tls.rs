@@ -37,7 +37,7 @@ fn config(ca_file: Option<&Path>, checks_name: bool) -> Result<ClientConfig, Str
         stentor_files::certificates(&text.bytes).map_err(|why| unusable(&why))
     };
     let verifier = Arc::new(ServiceCertVerifier::new(ca_file.map(read).transpose()?, checks_name));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let tls = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let tls = tls.map_err(|error| error.to_string())?.dangerous();
     Ok(tls.with_custom_certificate_verifier(verifier).with_no_client_auth())
@@ -59,7 +59,7 @@ impl ServiceCertVerifier {
         roots.add_parsable_certificates(
             pinned.clone().unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
         );
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
         Self { roots, pinned: pinned.unwrap_or_default(), checks_name, algorithms }
     }
 }

@@ -1,9 +1,11 @@
 //! The signed tokens by which the server proves its identity to a service (RFC 7519).
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, RSA_PKCS1_SHA256, RsaKeyPair,
+};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair, RSA_PKCS1_SHA256, RsaKeyPair};
 use serde_json::{Value, json};
 
 use crate::PushCallResult;
@@ -18,11 +20,7 @@ impl JwtSigner {
     /// Reads a P-256 key. The error is phrased to follow the file's name.
     pub(crate) fn es256(pem: &[u8]) -> Result<Self, String> {
         let der = stentor_files::private_key(pem).map_err(|why| format!("has no key: {why}"))?;
-        let key = EcdsaKeyPair::from_pkcs8(
-            &ECDSA_P256_SHA256_FIXED_SIGNING,
-            der.secret_der(),
-            &SystemRandom::new(),
-        );
+        let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, der.secret_der());
         key.map(Self::Es256).map_err(|_| {
             "has no P-256 key in PKCS #8 format; create one with `openssl genpkey -algorithm EC \
              -pkeyopt ec_paramgen_curve:P-256`"
@@ -58,7 +56,7 @@ impl JwtSigner {
                 key.sign(&random, text.as_bytes()).map(|signature| signature.as_ref().to_vec())
             }
             Self::Rs256(key) => {
-                let mut signature = vec![0; key.public().modulus_len()];
+                let mut signature = vec![0; key.public_modulus_len()];
                 key.sign(&RSA_PKCS1_SHA256, &random, text.as_bytes(), &mut signature).map(|()| signature)
             }
         };

@@ -1,12 +1,12 @@
 //! Web Push: the request (RFC 8030), its encryption (RFC 8291, RFC 8188) and the server's proof (VAPID, RFC 8292).
 
+use aws_lc_rs::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral};
+use aws_lc_rs::error::Unspecified;
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use ring::agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral};
-use ring::error::Unspecified;
-use ring::hmac;
-use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::json;
 use stentor_entity_core::protocol::push::{PushDevice, PushNotification, PushVerdict};
 use stentor_outbound::{DestinationPolicy, HttpClient, Uri};
@@ -120,7 +120,8 @@ fn encrypt(device: &PushDevice, mut text: Vec<u8>) -> Result<Vec<u8>, Unspecifie
         let text = device.get(field).ok_or(Unspecified)?.replace('+', "-").replace('/', "_");
         URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).map_err(|_| Unspecified)
     };
-    let theirs = decoded("p256dh")?;
+    // RFC 8291 3.1: the point is uncompressed.
+    let theirs = <[u8; 65]>::try_from(decoded("p256dh")?).map_err(|_| Unspecified)?;
     // RFC 8291 3.2.
     let auth = <[u8; 16]>::try_from(decoded("auth")?).map_err(|_| Unspecified)?;
     let random = SystemRandom::new();
@@ -130,9 +131,9 @@ fn encrypt(device: &PushDevice, mut text: Vec<u8>) -> Result<Vec<u8>, Unspecifie
     let ours = private.compute_public_key()?;
     let info = [b"WebPush: info\0", &theirs[..], ours.as_ref()].concat();
     let secret: [u8; 32] =
-        agree_ephemeral(private, &UnparsedPublicKey::new(&ECDH_P256, &theirs), |shared| {
+        agree_ephemeral(private, UnparsedPublicKey::new(&ECDH_P256, &theirs), Unspecified, |shared| {
             derive(&auth, shared, &info)
-        })??;
+        })?;
     let key =
         UnboundKey::new(&AES_128_GCM, &derive::<16>(&salt, &secret, b"Content-Encoding: aes128gcm\0")?)?;
     let nonce = Nonce::assume_unique_for_key(derive(&salt, &secret, b"Content-Encoding: nonce\0")?);
@@ -163,6 +164,7 @@ mod tests {
             ("https://push.example/1", POINT, auth, ""),
             ("https://push.example/1", &POINT[..60], auth, "p256dh"),
             ("https://push.example/1", off_the_curve, auth, "p256dh"),
+            ("https://push.example/1", "A2sX0fLhLEJH-Lzm5WOkQPJ3A32BLeszoPShOUXYmMKW", auth, "p256dh"),
             ("https://push.example/1", POINT, "AAAA", "auth"),
             ("http://push.example/1", POINT, auth, "https"),
             ("https://127.0.0.1/1", POINT, auth, "public"),

@@ -47,7 +47,7 @@ pub(crate) struct TimerQueue {
     timers: BTreeMap<TimerKey, PendingTimer>,
     last_serial: u64,
     /// The timers of each session. They are removed with the session, so that short connections leave nothing behind.
-    by_session: HashMap<u64, SmallVec<[TimerKey; 2]>>,
+    by_session: HashMap<u64, SmallVec<TimerKey, 2>>,
     sleep: Pin<Box<Sleep>>,
     /// When `sleep` ends.
     wake_at: u64,

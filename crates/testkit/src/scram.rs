@@ -4,11 +4,11 @@
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
+use aws_lc_rs::pbkdf2;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hmac::{Hmac, KeyInit, Mac};
-use ring::pbkdf2;
-use sha2::{Digest, Sha256};
+use sha2::{Digest, Sha256, Sha384};
 
 use crate::client::TestClient;
 
@@ -47,10 +47,10 @@ impl ClientChannelBinding {
         Self::To("tls-exporter", data.expect("TLS is up").to_vec())
     }
 
-    /// RFC 5929 4, for certificates signed with SHA-256.
+    /// RFC 5929 4, for certificates signed with SHA-384.
     pub fn end_point(client: &mut TestClient) -> Self {
         let chain = client.tls().conn.peer_certificates().expect("TLS is up");
-        Self::To("tls-server-end-point", Sha256::digest(&chain[0]).to_vec())
+        Self::To("tls-server-end-point", Sha384::digest(&chain[0]).to_vec())
     }
 }
 

@@ -321,7 +321,7 @@ impl Stanza {
 
     /// Removes the first-level children for which `f` returns true.
     pub fn remove(&mut self, mut f: impl FnMut(RawChild<'_>) -> bool) {
-        let removed: SmallVec<[bool; 16]> = self.children().map(&mut f).collect();
+        let removed: SmallVec<bool, 16> = self.children().map(&mut f).collect();
         if removed.contains(&true) {
             StanzaContent::make_mut(&mut self.content).remove(&removed);
         }

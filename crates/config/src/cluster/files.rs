@@ -188,7 +188,7 @@ fn verify(
     for authority in authorities {
         roots.add(authority)?;
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let roots = Arc::new(roots);
     let server = WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
     let server = server.build().map_err(|error| other(&error))?;

@@ -156,7 +156,7 @@ fn rejected_authorization(state: &AuthorizationState) -> Option<(String, String)
     (state.status != AuthorizationStatus::Valid).then(|| (line(&state.identifier().to_string()), why))
 }
 
-/// Has the certificate of an authorized order issued, for a new ECDSA P-256 key. Returns the chain and the key in PEM.
+/// Has the certificate of an authorized order issued, for a new ECDSA P-384 key. Returns the chain and the key in PEM.
 pub(super) async fn issue(mut order: Order) -> Result<(String, Zeroizing<String>), AcmeError> {
     let policy = RetryPolicy::new().initial_delay(ACME_POLL_BACKOFF.delay(0)).timeout(ORDER_TIMEOUT);
     order.poll_ready(&policy).await?;

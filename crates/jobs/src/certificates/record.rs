@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -147,7 +147,7 @@ impl StoredCertificate {
     fn with_key(&self, key: &[u8]) -> Result<CertifiedKey, String> {
         let key = PrivateKeyDer::try_from(key)?.clone_key();
         let chain = self.chain.iter().map(|one| one.0.to_vec().into()).collect();
-        CertifiedKey::from_der(chain, key, &ring::default_provider()).map_err(|error| error.to_string())
+        CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider()).map_err(|error| error.to_string())
     }
 }
 

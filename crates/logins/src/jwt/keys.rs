@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jsonwebtoken::jwk::Jwk;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, Header};
 use serde_json::Value;
 
 use crate::files;
@@ -50,10 +50,15 @@ impl JwtKey {
         if !verifies || text("use").is_some_and(|usage| usage != "sig") {
             return None;
         }
+        let mut decoding = DecodingKey::from_jwk(&serde_json::from_value::<Jwk>(jwk.clone()).ok()?).ok()?;
+        // RFC 7518 6.3.1.1: some issuers put a zero before the modulus. No signature is valid for such a key.
+        if let DecodingKeyKind::RsaModulusExponent { n, e } = decoding.kind() {
+            decoding = DecodingKey::from_rsa_raw_components(n.trim_prefix(&[0]), e);
+        }
         Some(Self {
             id: text("kid").map(str::to_owned),
             algorithm: text("alg").map(str::parse).transpose().ok()?,
-            decoding: DecodingKey::from_jwk(&serde_json::from_value::<Jwk>(jwk.clone()).ok()?).ok()?,
+            decoding,
         })
     }
 }

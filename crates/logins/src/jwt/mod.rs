@@ -1,6 +1,5 @@
 //! Signed tokens (RFC 7519). Encrypted ones are not read, and keys or addresses in a token's header are never used.
 
-mod crypto;
 mod key_set;
 mod keys;
 #[cfg(test)]
@@ -103,7 +102,6 @@ enum JwtKeySource {
 
 impl JwtProvider {
     pub(crate) fn new(settings: &LoginSettings) -> Result<Self, String> {
-        crypto::install();
         let jwt = &settings.jwt;
         let source = match (&jwt.secret_file, &jwt.key_file, &jwt.jwks_url) {
             (Some(path), None, None) => JwtKeySource::File(keys::read_secret_file(path)?.into()),

@@ -1,10 +1,10 @@
 //! Tokens that are signed here. `rsa_samples.json` has a public key, and tokens that OpenSSL signed for it.
 
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::hmac;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair};
 use serde_json::json;
 
 use super::*;
@@ -141,8 +141,11 @@ async fn token_for_a_profile_must_name_its_domain() {
 async fn public_key_is_never_a_secret() {
     let samples: Value = serde_json::from_str(include_str!("rsa_samples.json")).unwrap();
     let sample = |name: &str| samples[name].as_str().unwrap();
-    let jwk = json!({ "kty": "RSA", "alg": "RS256", "n": sample("n"), "e": "AQAB" }).to_string();
-    for (key, by_pss) in [(sample("pem"), "yes: juliet."), (&jwk, "no: no key matches")] {
+    let modulus = URL_SAFE_NO_PAD.decode(sample("n")).unwrap();
+    let [jwk, padded_jwk] = [modulus.trim_prefix(&[0]).to_vec(), [&[0], modulus.trim_prefix(&[0])].concat()]
+        .map(|n| json!({ "kty": "RSA", "alg": "RS256", "n": encoded(n), "e": "AQAB" }).to_string());
+    let refused = "no: no key matches";
+    for (key, by_pss) in [(sample("pem"), "yes: juliet."), (&jwk, refused), (&padded_jwk, refused)] {
         let jwt = with_file(key, |key_file| JwtSettings { key_file, ..JwtSettings::default() }).unwrap();
         check(&jwt, sample("RS256"), "yes: juliet.").await;
         check(&jwt, sample("PS256"), by_pss).await;
@@ -163,12 +166,7 @@ async fn public_key_is_never_a_secret() {
 async fn published_keys_rotate_and_survive_an_outage() {
     let random = SystemRandom::new();
     let curve = &ECDSA_P256_SHA256_FIXED_SIGNING;
-    let old = EcdsaKeyPair::from_pkcs8(
-        curve,
-        EcdsaKeyPair::generate_pkcs8(curve, &random).unwrap().as_ref(),
-        &random,
-    )
-    .unwrap();
+    let old = EcdsaKeyPair::generate(curve).unwrap();
     let new = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
     let (x, y) = old.public_key().as_ref()[1..].split_at(32);
     let old_key = json!({ "kty": "EC", "crv": "P-256", "kid": "old", "x": encoded(x), "y": encoded(y) });

@@ -5,7 +5,7 @@ use crate::keyring::{CertificateKeyring, SniResolver};
 use crate::tls::{MinTlsVersion, TlsCertificates, TlsError, versions};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -42,7 +42,7 @@ impl S2sTlsConfig {
         min_version: MinTlsVersion,
     ) -> Result<Self, TlsError> {
         let keyring = certificates.keyring();
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let server = server_config(resolver(&keyring, None), min_version, &provider)?;
         let client = client_config(&keyring.first.1, min_version, &provider)?;
         Ok(Self { keyring, server, client, roots: Arc::new(roots) })

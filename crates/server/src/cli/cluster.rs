@@ -192,7 +192,7 @@ fn to_failure(error: &dyn Display) -> CliError {
 }
 
 fn new_key() -> Result<KeyPair, CliError> {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| to_failure(&error))
+    KeyPair::generate().map_err(|error| to_failure(&error))
 }
 
 fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, CliError> {

@@ -145,7 +145,7 @@ fn configuration(domains: &[String]) -> String {
     text
 }
 
-/// A certificate for `domain` and its ECDSA P-256 key, both as PEM.
+/// A certificate for `domain` and its ECDSA P-384 key, both as PEM.
 fn self_signed(domain: &str) -> Result<(String, String), CliError> {
     let refused = |error: &dyn std::fmt::Display| {
         CliError::new(
@@ -164,7 +164,7 @@ fn self_signed(domain: &str) -> Result<(String, String), CliError> {
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| refused(&error))?;
+    let key = KeyPair::generate().map_err(|error| refused(&error))?;
     let certificate = params.self_signed(&key).map_err(|error| refused(&error))?;
     Ok((certificate.pem(), key.serialize_pem()))
 }

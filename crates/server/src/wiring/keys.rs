@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::sign::CertifiedKey;
 use stentor_config::{Config, ProfileConfig, expiry, read_gossip_keys};
 use stentor_jobs::certificates::{self, Keystore, KeystoreSettings};
@@ -120,6 +120,6 @@ fn load_certified_key(certificate: &Path, key: &Path) -> Result<CertifiedKey, Un
     if let Some(warning) = chain.first().and_then(|leaf| expiry(certificate, leaf, SystemTime::now())?.1) {
         tracing::warn!(%warning, "certificate");
     }
-    CertifiedKey::from_der(chain, private, &ring::default_provider())
+    CertifiedKey::from_der(chain, private, &aws_lc_rs::default_provider())
         .map_err(|error| unusable_file(key, error))
 }

@@ -261,7 +261,7 @@ fn ca_rate_limit_survives_a_restart() {
 
     let key =
         PrivateKeyDer::from_pem_slice(&fs::read(server.folder().join("127.0.0.1.key")).unwrap()).unwrap();
-    let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = tls.with_single_cert(vec![certificate(server.folder(), "127.0.0.1")], key).unwrap();
     let authority = std::thread::spawn(move || {

@@ -154,6 +154,6 @@ fn read_block(from: &mut &[u8]) -> Option<Block> {
         return None;
     }
     let length = header.uncompressed_length as usize;
-    let unpacked = lz4_flex::decompress(stored, length).ok().filter(|bytes| bytes.len() == length);
+    let unpacked = lz4_flex::block::decompress(stored, length).ok().filter(|bytes| bytes.len() == length);
     Some(Block { header, data: unpacked.as_deref().unwrap_or(stored).into() })
 }

@@ -372,7 +372,7 @@ fn shown(host: &Host) -> String {
 fn client_config(verification: TlsVerification, ca_file: Option<PathBuf>) -> Result<ClientConfig, String> {
     match (verification, ca_file) {
         (TlsVerification::Off, _) => {
-            let provider = Arc::new(rustls::crypto::ring::default_provider());
+            let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
             let unused = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
             let unused = unused.map_err(|error| error.to_string())?;
             Ok(unused.with_root_certificates(RootCertStore::empty()).with_no_client_auth())

@@ -1,7 +1,7 @@
 //! Checks all packages against `deny.toml`: licences, bans and sources. The file is read as cargo-deny reads it.
 
 use crate::assert_none;
-use crate::repository::{packages, root, texts};
+use crate::repository::{cargo_tree, packages, root, texts};
 use cargo_metadata::semver::VersionReq;
 use std::collections::BTreeSet;
 use std::fs;
@@ -162,6 +162,18 @@ fn no_banned_package_is_used() {
         broken.extend(hit.map(|package| format!("{name} {}: {reason}", package.version)));
     }
     assert_none("a package is banned", &broken);
+}
+
+/// Decision 0058. This is no ban in `deny.toml`, because the metadata lists `ring` for features that are off.
+#[test]
+#[ignore = "needs cargo"]
+fn ring_is_not_compiled() {
+    let tree = cargo_tree(&["--workspace", "--all-features", "--prefix", "none"]);
+    let has = |name: &str| tree.lines().any(|line| line.split(' ').next() == Some(name));
+    assert!(
+        has("aws-lc-rs") && !has("ring"),
+        "`cargo tree --all-features --invert ring` shows what needs it"
+    );
 }
 
 #[test]

@@ -67,8 +67,8 @@ pub(super) struct StanzaContent {
     /// Added children, and the parts of the header that `received` does not contain in the right form.
     added: String,
     /// The text between the tags, in order.
-    payload: SmallVec<[ContentSpan; 2]>,
-    children: SmallVec<[ChildIndexEntry; 4]>,
+    payload: SmallVec<ContentSpan, 2>,
+    children: SmallVec<ChildIndexEntry, 4>,
     id: Option<ContentSpan>,
     lang: Option<ContentSpan>,
     /// The other attributes, in their written form.
@@ -97,7 +97,7 @@ impl StanzaContent {
         let make = || {
             let count = self.children.len();
             let mut shorter = self.clone();
-            shorter.remove(&(1..=count).map(|number| number == count).collect::<SmallVec<[bool; 16]>>());
+            shorter.remove(&(1..=count).map(|number| number == count).collect::<SmallVec<bool, 16>>());
             Arc::new(shorter)
         };
         Arc::clone(self.shorter.get_or_init(make))
@@ -290,7 +290,7 @@ impl StanzaContent {
     /// Removes the children whose flag is true. The flags are in the order of the children.
     pub(super) fn remove(&mut self, flags: &[bool]) {
         let mut flags = flags.iter();
-        let mut cut = SmallVec::<[ContentSpan; 4]>::new();
+        let mut cut = SmallVec::<ContentSpan, 4>::new();
         self.children.retain(|child| {
             let is_cut = flags.next().is_some_and(|&flag| flag);
             if is_cut {
@@ -301,7 +301,7 @@ impl StanzaContent {
         for hole in cut {
             let Some(index) = self.payload.iter().position(|span| span.contains(hole)) else { continue };
             let enclosing = self.payload.remove(index);
-            self.payload.insert_many(index, enclosing.without(hole).collect::<SmallVec<[ContentSpan; 2]>>());
+            self.payload.splice(index..index, enclosing.without(hole));
         }
         if self.children.is_empty() && self.attributes.is_none() {
             self.declarations.clear();

@@ -3,10 +3,10 @@
 use std::io;
 use std::net::SocketAddr;
 
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 
 use super::database::{HOSTS_MAX, PASSWORD_FILE};
 use super::sockets::PortAllocator;

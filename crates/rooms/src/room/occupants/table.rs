@@ -26,7 +26,7 @@ pub(crate) struct Occupant {
     /// XEP-0421: the id of this person, which is the same at each visit.
     pub id: OccupantId,
     /// At least one. The presence of the last one is shown.
-    pub clients: SmallVec<[OccupantClient; 1]>,
+    pub clients: SmallVec<OccupantClient, 1>,
 }
 
 /// One client of an occupant.

@@ -4,7 +4,7 @@
 //! against the member's name in the table. The end that accepts checks it against the name in the hello frame.
 
 use rustls::client::{Resumption, verify_server_name};
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
@@ -95,7 +95,7 @@ impl ClusterTls {
             roots.add(certificate).map_err(unusable)?;
         }
         let roots = Arc::new(roots);
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         let clients = clients.build().map_err(|error| ClusterTlsError::Unusable(error.to_string()))?;
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))

@@ -1,19 +1,21 @@
 //! A backend registers, lists and removes devices for push notifications. `push.rs` checks what they are sent.
 
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use serde_json::{Value, json};
 
 use super::{ApiFixture, JULIET};
 use crate::domains::change_file;
 use crate::providers::sasl2;
+use stentor_testkit::certificates::write_private;
 use stentor_testkit::checked::PASSWORD;
 
 /// A server with Juliet's account and the app `web`, and a key for that app's devices.
 fn start_with_app() -> (ApiFixture, Value) {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
-    // The key of the certificate is of the curve that Web Push needs.
-    let app =
-        "name = 'web'\nservice = 'webpush'\nkey_file = 'example.org.key'\ncontact = 'mailto:a@example.org'";
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
+    write_private(&api.server.folder().join("web.key"), &key.serialize_pem());
+    let app = "name = 'web'\nservice = 'webpush'\nkey_file = 'web.key'\ncontact = 'mailto:a@example.org'";
     change_file(&api.server, |text| format!("{text}\n[[push_app]]\n{app}\nprivate_addresses = true\n"));
     api.run("reload");
     let key = api.call("push.list", json!({}))["entries"][0]["public_key"].take();

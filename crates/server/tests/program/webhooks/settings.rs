@@ -105,7 +105,8 @@ fn secrets_change_without_a_gap() {
 fn receiver_needs_a_trusted_certificate() {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = rustls_pki_types::PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let tls =
+        rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, Some(Arc::new(tls)));

@@ -18,16 +18,13 @@ const CURRENT_FILE: &str = "current";
 /// fjall deletes unknown files only if their names begin with `v`.
 const COPY_FILE: &str = "manifest-copy";
 const LEVELS: usize = 7;
-/// The sections of a manifest before its tables (`Version::encode_into`).
-const HEADER: [(&str, &[u8]); 5] = [
-    ("format_version", &[3]),
-    ("crate_version", b"3.1.10"),
-    ("tree_type", &[0]),
-    ("level_count", &[LEVELS as u8]),
-    ("filter_hash_type", &[0]),
-];
+/// Each version of lsm-tree that a release has used, the current one first. A manifest names the one that wrote it.
+const CRATE_VERSIONS: [&CrateVersion; 2] = [b"3.1.14", b"3.1.10"];
 /// The bytes behind a table's id: the kind of its checksum, the checksum, and a sequence number.
 const TABLE_DETAIL_BYTES: usize = 1 + 16 + 8;
+
+/// A version of lsm-tree. Its length decides where a manifest's tables begin.
+type CrateVersion = [u8; 6];
 
 /// The ids of the tables in each run of each level.
 type TableLevels = [Vec<Vec<u64>>; LEVELS];
@@ -64,17 +61,20 @@ impl KeyspaceFolder {
             Some(number) => self.read(&format!("v{number}"))?,
             None => Vec::new(),
         };
-        let candidates = [Some(self.read(COPY_FILE)?), self.encode(&TableLevels::default())?];
-        if let Some(manifest) = candidates.into_iter().flatten().find(|manifest| is_named(manifest)) {
+        let mut candidates = vec![self.read(COPY_FILE)?];
+        candidates.extend(self.encode(&TableLevels::default())?);
+        if let Some(manifest) = candidates.into_iter().find(|manifest| is_named(manifest)) {
             return Ok(Some(manifest));
         }
         let Some(levels) = decode(&newest) else { return Ok(None) };
-        let Some(rebuilt) = self.encode(&levels)? else { return Ok(None) };
+        let rebuilt = self.encode(&levels)?;
         // Without the checksum, the newest manifest must match the tables in each byte. And no table may be newer than
         // its own, because a later manifest may have been lost.
         let last_listed = levels.iter().flatten().flatten().max();
-        let is_last = rebuilt == newest && self.numbers("tables", "")?.last() <= last_listed;
-        Ok((is_named(&rebuilt) || is_last).then_some(rebuilt))
+        let has_no_later_table = self.numbers("tables", "")?.last() <= last_listed;
+        Ok(rebuilt
+            .into_iter()
+            .find(|manifest| is_named(manifest) || *manifest == newest && has_no_later_table))
     }
 
     /// Makes this the current manifest, in the order in which fjall would.
@@ -84,34 +84,34 @@ impl KeyspaceFolder {
         replace_file(&self.0.join(CURRENT_FILE), &*encode_current(number, manifest))
     }
 
-    /// The manifest for these tables, with the checksums of their files. `None` if one is missing.
-    fn encode(&self, levels: &TableLevels) -> io::Result<Option<Vec<u8>>> {
-        let mut writer = sfa::Writer::from_writer(Cursor::new(Vec::new()));
-        for (name, content) in HEADER {
-            writer.start(name)?;
-            writer.write_all(content)?;
-        }
-        writer.start("tables")?;
-        writer.write_all(&[LEVELS as u8])?;
+    /// The manifest for these tables, with the checksums of their files, as each of [`CRATE_VERSIONS`] writes it. There is
+    /// none if a table is missing.
+    fn encode(&self, levels: &TableLevels) -> io::Result<Vec<Vec<u8>>> {
+        let mut tables = vec![LEVELS as u8];
         for level in levels {
-            writer.write_all(&[level.len() as u8])?;
+            tables.push(level.len() as u8);
             for run in level {
-                writer.write_all(&(run.len() as u32).to_le_bytes())?;
+                tables.extend((run.len() as u32).to_le_bytes());
                 for id in run {
                     let table = self.read(&format!("tables/{id}"))?;
                     if table.is_empty() {
-                        return Ok(None);
+                        return Ok(Vec::new());
                     }
                     // Only ingested tables have a sequence number, and the store ingests none.
-                    writer.write_all(&[&id.to_le_bytes()[..], &[0], &checksum(&table), &[0; 8]].concat())?;
+                    tables.extend([&id.to_le_bytes()[..], &[0], &checksum(&table), &[0; 8]].concat());
                 }
             }
         }
-        for name in ["blob_files", "blob_gc_stats"] {
-            writer.start(name)?;
-            writer.write_all(&0_u32.to_le_bytes())?;
-        }
-        Ok(Some(writer.into_inner().map_err(io::Error::other)?.into_inner()))
+        let encode_as = |version| {
+            let mut writer = sfa::Writer::from_writer(Cursor::new(Vec::new()));
+            let body = [("tables", &tables[..]), ("blob_files", &[0; 4]), ("blob_gc_stats", &[0; 4])];
+            for (name, content) in header(version).into_iter().chain(body) {
+                writer.start(name)?;
+                writer.write_all(content)?;
+            }
+            Ok(writer.into_inner().map_err(io::Error::other)?.into_inner())
+        };
+        CRATE_VERSIONS.into_iter().map(encode_as).collect()
     }
 
     /// The numbers in the names of a subfolder's files that have this prefix, in ascending order.
@@ -166,12 +166,24 @@ impl Drop for ManifestCopy {
     }
 }
 
+/// The sections of a manifest before its tables (`Version::encode_into`).
+fn header(version: &CrateVersion) -> [(&'static str, &[u8]); 5] {
+    [
+        ("format_version", &[3]),
+        ("crate_version", version),
+        ("tree_type", &[0]),
+        ("level_count", &[LEVELS as u8]),
+        ("filter_hash_type", &[0]),
+    ]
+}
+
 /// Reads the tables of a manifest, which may be damaged.
 fn decode(manifest: &[u8]) -> Option<TableLevels> {
     fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
         rest.split_off(..N)?.try_into().ok()
     }
-    let header_bytes: usize = HEADER.iter().map(|(_, content)| content.len()).sum();
+    let [version, ..] = CRATE_VERSIONS;
+    let header_bytes: usize = header(version).iter().map(|(_, content)| content.len()).sum();
     let mut rest = manifest.get(header_bytes..)?;
     let [_level_count] = take(&mut rest)?;
     let mut levels = TableLevels::default();
