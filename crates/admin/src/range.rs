@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use stentor_xmpp::{JidError, prepare_domainpart, prepare_localpart};
+use stentor_xmpp::{JidError, lowercase, prepare_domainpart, prepare_localpart};
 
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::{ControlError, OperationResult};
@@ -60,7 +60,7 @@ pub(crate) fn prepare_domain_prefix(domain: &str) -> String {
 
 /// Prepares one part of a prefix. An invalid part is only put in lower case, because a valid one may begin with it.
 fn prepare_part(part: &str, prepare: fn(&str) -> Result<Cow<'_, str>, JidError>) -> String {
-    prepare(part).map_or_else(|_| part.to_lowercase(), Cow::into_owned)
+    prepare(part).map_or_else(|_| lowercase(part.chars()), Cow::into_owned)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 mod address;
 mod ascii;
 mod bidi;
+mod case;
 mod context;
 mod domain;
 mod precis;
@@ -21,6 +22,7 @@ use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 pub use self::stringprep::folded;
+pub use case::lowercase;
 pub use prepare::{
     PasswordError, legacy_localpart, nickname_comparison_key, prepare_localpart, prepare_password,
     prepare_resourcepart,

@@ -16,8 +16,8 @@ mod xep_0175_guests;
 
 pub use error::{StanzaCondition, StanzaError, StanzaErrorType, StreamCondition, StreamError};
 pub use jid::{
-    BareJid, FullJid, Jid, JidError, PasswordError, folded, legacy_localpart, nickname_comparison_key,
-    prepare_domainpart, prepare_localpart, prepare_password, prepare_resourcepart,
+    BareJid, FullJid, Jid, JidError, PasswordError, folded, legacy_localpart, lowercase,
+    nickname_comparison_key, prepare_domainpart, prepare_localpart, prepare_password, prepare_resourcepart,
 };
 pub use sm::{StanzaCounter, StreamManagementError, UnackedQueue};
 pub use stanza::{InvalidStanzaError, IqType, MessageType, PresenceType, Stanza, StanzaKind, StanzaType};

@@ -1,6 +1,7 @@
 //! UTS 39: account names that a reader could confuse.
 
 use sha2::{Digest, Sha256};
+use stentor_xmpp::lowercase;
 use unicode_security::confusable_detection::skeleton;
 
 /// A digest that all addresses which look alike share.
@@ -10,7 +11,7 @@ pub(crate) type SkeletonDigest = [u8; 16];
 /// and ignores case like localparts do. So `0` looks like `o`, because it looks like `O`.
 pub fn digest(address: &str) -> SkeletonDigest {
     let (local, domain) = super::split(address);
-    let appearance: String = skeleton(local).flat_map(char::to_lowercase).collect();
+    let appearance = lowercase(skeleton(local));
     let digest = Sha256::new().chain_update(domain).chain_update("\0").chain_update(appearance).finalize();
     digest.first_chunk().copied().unwrap_or_default()
 }

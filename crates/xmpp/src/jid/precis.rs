@@ -5,7 +5,7 @@
 //! So recent letters and emoji are known, while IANA's registry ends with Unicode 6.3. The same algorithm checks the
 //! labels of domain names (RFC 5892) after their mapping.
 
-use super::{bidi, context};
+use super::{bidi, context, lowercase};
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use icu_properties::props::{
     DefaultIgnorableCodePoint, GeneralCategory as Category, HangulSyllableType as Hangul,
@@ -48,7 +48,7 @@ pub(super) fn username_case_mapped(text: &str) -> Option<String> {
         if !is_allowed(&mapped, StringClass::Identifier) {
             return None;
         }
-        let lower: String = mapped.chars().flat_map(char::to_lowercase).collect();
+        let lower = lowercase(mapped.chars());
         let composed = ComposingNormalizerBorrowed::new_nfc().normalize(&lower);
         bidi::is_satisfied(&composed).then(|| composed.into_owned())
     })
@@ -75,7 +75,7 @@ pub(super) fn nickname_comparison_key(nick: &str) -> Option<String> {
         let text = text.replace(is_invisible, "");
         let is_space = |c: char| category(c) == Category::SpaceSeparator;
         let words: Vec<&str> = text.split(is_space).filter(|word| !word.is_empty()).collect();
-        let lower: String = words.join(" ").chars().flat_map(char::to_lowercase).collect();
+        let lower = lowercase(words.join(" ").chars());
         Some(ComposingNormalizerBorrowed::new_nfkc().normalize(&lower).into_owned())
     })
 }

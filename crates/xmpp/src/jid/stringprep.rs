@@ -5,6 +5,7 @@
 //! Characters added after Unicode 3.2 are allowed, as in the queries of RFC 3454 7. The rule for right-to-left text
 //! is omitted: it only rejects addresses, and such an address exists at its own server regardless.
 
+use super::lowercase;
 use icu_normalizer::ComposingNormalizerBorrowed;
 use stringprep::tables;
 
@@ -19,8 +20,9 @@ pub fn folded(text: &str) -> String {
         return text.to_ascii_lowercase();
     }
     // The tables lack the scripts that came after Unicode 3.2.
-    let lower = text.chars().flat_map(char::to_lowercase).flat_map(tables::case_fold_for_nfkc);
-    ComposingNormalizerBorrowed::new_nfkc().normalize_iter(lower).collect()
+    let lower = lowercase(text.chars());
+    let folded = lower.chars().flat_map(tables::case_fold_for_nfkc);
+    ComposingNormalizerBorrowed::new_nfkc().normalize_iter(folded).collect()
 }
 
 /// Resourceprep.

@@ -10,3 +10,4 @@ mod precis;
 mod stanzas;
 #[path = "../../../xml/tests/support/mod.rs"]
 mod support;
+mod unicode;
