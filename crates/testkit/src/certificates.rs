@@ -6,8 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
-    KeyPair, OtherNameValue, RevocationReason, RevokedCertParams, SanType, SerialNumber, date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
+    IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, OtherNameValue, RevocationReason, RevokedCertParams,
+    SanType, SerialNumber, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,7 +16,10 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 /// RFC 6120 13.7.1.4: id-on-xmppAddr.
 const XMPP_ADDR: [u64; 9] = [1, 3, 6, 1, 5, 5, 7, 8, 5];
 
-/// A CA that issues certificates to users.
+/// When certificates expire. ejabberd sets a timer for that, and cannot count the milliseconds of several centuries.
+const LAST_YEAR: i32 = 2100;
+
+/// A CA whose chains pass strict verification (RFC 5280), which is Python's default.
 pub struct TestCa {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -30,14 +34,21 @@ pub struct UserCertificate {
 }
 
 impl TestCa {
-    /// Creates a CA with a new key.
-    pub fn generate() -> Self {
+    /// Creates a CA with this common name and a new key.
+    pub fn generate(name: &str) -> Self {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, "an authority of users");
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.not_after = date_time_ymd(LAST_YEAR, 1, 1);
         let pem = params.self_signed(&key).expect("signed").pem();
         Self { issuer: Issuer::new(params, key), pem }
+    }
+
+    /// The CA's own certificate, in PEM.
+    pub fn pem(&self) -> &str {
+        &self.pem
     }
 
     /// Writes the CA's own certificate.
@@ -63,6 +74,19 @@ impl TestCa {
         };
         let crl = params.signed_by(&self.issuer).expect("signed").pem().expect("PEM");
         fs::write(path, crl).expect("written");
+    }
+
+    /// Issues a certificate for these names and IP addresses, and returns it and its key in PEM. Like one of a public
+    /// CA, it is only for servers.
+    pub fn issue_server(&self, names: &[&str]) -> (String, String) {
+        let key = KeyPair::generate().expect("a key");
+        let mut params =
+            CertificateParams::new(Vec::from_iter(names.iter().map(ToString::to_string))).expect("names");
+        params.distinguished_name.push(DnType::CommonName, names[0]);
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        params.use_authority_key_identifier_extension = true;
+        params.not_after = date_time_ymd(LAST_YEAR, 1, 1);
+        (params.signed_by(&key, &self.issuer).expect("signed").pem(), key.serialize_pem())
     }
 
     /// Issues a certificate for these addresses. `change` can alter its other fields.

@@ -1,10 +1,6 @@
 //! Both servers, DNS and the certificates, in an isolated network. So the servers can use their usual ports. One port
 //! differs, to show that SRV records are read.
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    date_time_ymd,
-};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
@@ -14,6 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use stentor_testkit::certificates::{TestCa, write_private};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::process::{
     ChildProcess, THREADS, child_command, last_lines, poll_until, run, run_with_input,
@@ -230,26 +227,15 @@ fn certificates(folder: &Path) -> Result<PathBuf, Box<dyn std::error::Error>> {
         ("authority", vec![(OURS.0, OURS.0), (THEIRS.0, THEIRS.0)]),
         ("other", vec![(THEIRS.0, "their.test.other")]),
     ] {
-        let mut ca = CertificateParams::default();
-        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        ca.not_after = date_time_ymd(2100, 1, 1);
-        ca.distinguished_name.push(DnType::CommonName, format!("The {name} of one test run"));
-        let key = KeyPair::generate()?;
-        fs::write(folder.join(format!("{name}.pem")), ca.self_signed(&key)?.pem())?;
-        let issuer = Issuer::new(ca, key);
+        let ca = TestCa::generate(&format!("The {name} of one test run"));
+        ca.write(&folder.join(format!("{name}.pem")));
         for (domain, file) in issued {
-            let key = KeyPair::generate()?;
-            let mut names = vec![domain.to_owned(), format!("*.{domain}")];
-            names.extend((domain == THEIRS.0).then(|| IDN_DOMAIN.1.to_owned()));
-            let mut leaf = CertificateParams::new(names)?;
-            leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-            leaf.distinguished_name.push(DnType::CommonName, domain);
-            // ejabberd sets a timer for the expiry, and cannot count the milliseconds of several centuries.
-            leaf.not_after = date_time_ymd(2100, 1, 1);
-            fs::write(folder.join(format!("{file}.pem")), leaf.signed_by(&key, &issuer)?.pem())?;
-            let file = folder.join(format!("{file}.key"));
-            fs::write(&file, key.serialize_pem())?;
-            fs::set_permissions(&file, Permissions::from_mode(0o600))?;
+            let wildcard = format!("*.{domain}");
+            let mut names = vec![domain, &wildcard];
+            names.extend((domain == THEIRS.0).then_some(IDN_DOMAIN.1));
+            let (certificate, key) = ca.issue_server(&names);
+            fs::write(folder.join(format!("{file}.pem")), certificate)?;
+            write_private(&folder.join(format!("{file}.key")), &key);
         }
     }
     Ok(folder.join("authority.pem"))

@@ -1,11 +1,11 @@
 //! Debian's OpenLDAP, on free ports of loopback.
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use std::fs::{self, File, Permissions};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use stentor_testkit::certificates::TestCa;
 use stentor_testkit::process::{ChildProcess, child_command, free_address, run, run_with_input};
 use stentor_testkit::tools::require;
 use tempfile::TempDir;
@@ -121,14 +121,9 @@ impl Slapd {
 
 /// Creates a CA. Returns its certificate, a server certificate for 127.0.0.1, and the server's key.
 fn certificates() -> (String, String, String) {
-    let mut ca_cert = CertificateParams::default();
-    ca_cert.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    ca_cert.distinguished_name.push(DnType::CommonName, "Authority of one directory");
-    let ca_key = KeyPair::generate().unwrap();
-    let key = KeyPair::generate().unwrap();
-    let root = ca_cert.self_signed(&ca_key).unwrap();
-    let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-    (root.pem(), own.signed_by(&key, &Issuer::new(ca_cert, ca_key)).unwrap().pem(), key.serialize_pem())
+    let ca = TestCa::generate("Authority of one directory");
+    let (certificate, key) = ca.issue_server(&["127.0.0.1"]);
+    (ca.pem().to_owned(), certificate, key)
 }
 
 /// The DN has spaces, and does not begin with the login name.

@@ -56,7 +56,7 @@ fn certificates_of_clients(server: &CheckedServer) {
         p.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
     };
     check(ca.issue_user(&["s061@example.org"], for_servers), "example.org", "", false);
-    let other_ca = stentor_testkit::certificates::TestCa::generate();
+    let other_ca = stentor_testkit::certificates::TestCa::generate("an authority of users");
     check(other_ca.issue_user(&["s061@example.org"], |_| {}), "example.org", "", false);
     // A client with an unusable certificate can still log in by password.
     let expired = ca.issue_user(&["s061@example.org"], |p| p.not_after = ymd(2020, 1, 1));
@@ -101,7 +101,7 @@ fn revoked_certificates(server: &CheckedServer) {
     check(&other, true);
     // A list from another CA does not cover these certificates, so both are refused. If the file contains no list, the
     // reload fails and the last one stays in force.
-    stentor_testkit::certificates::TestCa::generate().write_crl(&list, &[4_712], 2090);
+    stentor_testkit::certificates::TestCa::generate("an authority of users").write_crl(&list, &[4_712], 2090);
     assert!(server.command(&["reload"]).status.success());
     check(&one, false);
     check(&other, false);

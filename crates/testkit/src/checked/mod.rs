@@ -58,7 +58,7 @@ impl CheckedServer {
         for domain in ["example.org", "example.net"] {
             write_certificate(folder.path(), domain);
         }
-        let ca = TestCa::generate();
+        let ca = TestCa::generate("an authority of users");
         ca.write(&folder.path().join("clients.crt"));
         ca.write_crl(&folder.path().join("clients.crl"), &[], 2090);
         fs::write(folder.path().join("stentor.toml"), CONFIGURATION).expect("written");
