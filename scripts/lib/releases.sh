@@ -7,21 +7,28 @@ readonly PREVIOUS=0080e565e725d8f0191f38f2a4da8ff1965ef91e
 
 # program_of_release COMMIT: prints the path of that commit's server. It is compiled from the history, once.
 program_of_release() {
-    local target program sources
+    local target program
     target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-    program=$target/stentor-${1:0:7} sources=$target/previous-sources
+    program=$target/stentor-${1:0:7}
     if [ ! -x "$program" ]; then
-        {
-            # shellcheck disable=SC2119 # No components are needed.
-            need_rust
-            say "compiling the release ${1:0:7}"
-            rm -rf "$sources"
-            mkdir -p "$sources"
-            git archive "$1" | tar -x -C "$sources"
-            (cd "$sources" && CARGO_TARGET_DIR=target cargo build --locked --profile ci --bin stentor)
-        } >&2
-        mv "$sources/target/ci/stentor" "$program" || return
-        rm -rf "$sources"
+        compile_release "$1" "$target/previous-sources" "$program" >&2 ||
+            give_up "the release ${1:0:7} cannot be compiled with Rust $(rust_wanted)"
     fi
     echo "$program"
+}
+
+# compile_release COMMIT FOLDER PROGRAM: compiles the server in FOLDER, and moves it to PROGRAM. Each step is checked,
+# because `set -e` does not hold in a condition or a command substitution.
+compile_release() {
+    # shellcheck disable=SC2119 # No components are needed.
+    need_rust
+    say "compiling the release ${1:0:7}"
+    rm -rf "$2" || return
+    mkdir -p "$2" || return
+    git archive "$1" | tar -x -C "$2" || return
+    # The release's own file selects the Rust of its time, which this machine may lack.
+    cp rust-toolchain.toml "$2" || return
+    (cd "$2" && CARGO_TARGET_DIR=target cargo build --locked --profile ci --bin stentor) || return
+    mv "$2/target/ci/stentor" "$3" || return
+    rm -rf "$2"
 }
