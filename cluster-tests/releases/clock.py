@@ -11,12 +11,10 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
-from typing import TypeVar
 
 from harness import Server
 from session import TIMEOUT_SECONDS
 
-T = TypeVar("T")
 # In seconds since 1970. A server takes a time before its build for a clock that was never set.
 START = 2_200_000_000
 # The clock's steps while a caller waits for a timer of the server, and the longest such wait.
@@ -106,7 +104,7 @@ class ClockedServer(Server):
         self.process.send_signal(signal.SIGCONT)
         wait_until_idle()
 
-    def finish(self, action: Callable[[], T]) -> T:
+    def finish[T](self, action: Callable[[], T]) -> T:
         """Runs a blocking action. The clock moves only while nothing else can."""
         future = self.callers.submit(action)
         end = self.milliseconds + WAIT_MILLISECONDS_MAX

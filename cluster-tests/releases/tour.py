@@ -10,14 +10,13 @@ import time
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import commands
 import meaning
 from harness import ADMIN_SETTINGS, DOMAIN, Person, Server
 from session import POLL_SECONDS, TIMEOUT_SECONDS, Session, UnsupportedError
 
-T = TypeVar("T")
 # Nothing listens there.
 CLOSED = "127.0.0.1:9"
 # With these, the server asks no machine but this one.
@@ -64,7 +63,7 @@ def room(name: str) -> str:
     return f"{name}@rooms.{DOMAIN}"
 
 
-def wait(what: str, read: Callable[[], T]) -> T:
+def wait[T](what: str, read: Callable[[], T]) -> T:
     """The first result that is true."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not (result := read()):
