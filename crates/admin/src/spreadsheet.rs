@@ -54,7 +54,7 @@ pub(crate) fn is_formula_error(cell: &str) -> bool {
             && code.starts_with('5')
             && code.bytes().all(|digit| digit.is_ascii_digit());
     }
-    let Some(word) = cell.strip_prefix('#').and_then(|rest| rest.strip_suffix(['?', '!'])) else {
+    let Some(word) = cell.strip_circumfix('#', ['?', '!']) else {
         return NOT_AVAILABLE.contains(&cell);
     };
     let word = word.trim_start_matches(['¿', '¡']).trim_end_matches("/0");

@@ -3,6 +3,7 @@
 //! be distinguished. The difference of the medians shows how much they differ.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a program for the developer")]
 
+use std::assert_matches;
 use std::time::Instant;
 
 use stentor_auth::{
@@ -38,11 +39,11 @@ fn main() {
             let started_at = Instant::now();
             let challenge = exchange.on_credentials(Ok(lookup));
             first[exists].push(started_at.elapsed().as_nanos() as f64);
-            assert!(matches!(challenge, SaslStep::Challenge(_)));
+            assert_matches!(challenge, SaslStep::Challenge(_));
             let started_at = Instant::now();
             let failure = exchange.on_response(b"c=biws,r=abcAgICAgICAgICAgICAgICAgIC,p=AAAA");
             last[exists].push(started_at.elapsed().as_nanos() as f64);
-            assert!(matches!(failure, SaslStep::Failure(_)));
+            assert_matches!(failure, SaslStep::Failure(_));
         }
         report(mechanism, "reading", read);
         report(mechanism, "challenge", first);

@@ -115,7 +115,7 @@ fn parse_bearer<'a>(message: &'a [u8], domain: &str) -> Result<(Option<BareJid>,
     let message = std::str::from_utf8(message).map_err(|_| MALFORMED)?;
     let (header, pairs) = message.split_once(SEPARATOR).ok_or(MALFORMED)?;
     // The mechanism has no channel binding.
-    let authzid = header.strip_prefix(['n', 'y']).and_then(|rest| rest.strip_prefix(',')?.strip_suffix(','));
+    let authzid = header.strip_prefix(['n', 'y']).and_then(|rest| rest.strip_circumfix(',', ','));
     let account = match authzid.ok_or(MALFORMED)? {
         "" | "a=" => None,
         named => Some(account(&decode_sasl_name(named.strip_prefix("a=").ok_or(MALFORMED)?)?, domain)?),

@@ -40,7 +40,7 @@ fn profiles(text: &str) -> Vec<AwsProfile<'_>> {
         } else if let (Some((name, value)), Some((_, settings))) = (line.split_once('='), profiles.last_mut())
         {
             // Amazon's pages offer the key as lines for a shell, too.
-            settings.push((name.strip_prefix("export ").unwrap_or(name).trim(), value));
+            settings.push((name.trim_prefix("export ").trim(), value));
         }
     }
     profiles
@@ -85,7 +85,7 @@ fn access_key(id: &str, secret: &str, token: Option<&str>) -> Option<S3AccessKey
 
 fn unquoted(text: &str) -> &str {
     let text = text.trim();
-    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
+    ['"', '\''].into_iter().find_map(|quote| text.strip_circumfix(quote, quote)).unwrap_or(text)
 }
 
 #[cfg(test)]

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::SystemTime;
@@ -454,7 +455,7 @@ fn missing_file_is_reported() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("stentor.toml");
     let error = Config::load(&path, &[], SystemTime::now()).expect_err("no file");
-    assert!(matches!(error, ConfigError::Unreadable { .. }), "{error}");
+    assert_matches!(error, ConfigError::Unreadable { .. }, "{error}");
 }
 
 proptest! {

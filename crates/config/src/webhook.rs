@@ -234,7 +234,7 @@ pub fn read_webhook_secrets(text: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Stri
         }
         let number = index + 1;
         let line = stentor_files::unquoted(line);
-        let key = STANDARD.decode(line.strip_prefix(b"whsec_").unwrap_or(line)).map(Zeroizing::new);
+        let key = STANDARD.decode(line.trim_prefix(b"whsec_")).map(Zeroizing::new);
         let key = key.map_err(|_| format!("has invalid base64 in line {number}"))?;
         if !(24..=64).contains(&key.len()) {
             return Err(format!("has a secret of {} bytes in line {number}", key.len()));

@@ -75,7 +75,7 @@ pub(crate) fn split_at_number(name: &str) -> Option<(&str, &str, &str)> {
 
 /// The label of a key in JSON. A unit at its end is left out, since the value shows it.
 pub(crate) fn label(key: &str) -> String {
-    let key = key.strip_prefix("is_").unwrap_or(key);
+    let key = key.trim_prefix("is_");
     match key.strip_suffix("_seconds").or(key.strip_suffix("_bytes")).unwrap_or(key) {
         "jid" => "Address".to_owned(),
         "file" if key.ends_with("_bytes") => "Size of files".to_owned(),

@@ -45,7 +45,7 @@ pub(crate) fn error_text(error: &ControlError, fields: &[InputField]) -> String 
 
 /// Rewords an error about one field of an input, such as `members[0]: "a b": REASON`. `None` for another error.
 fn input_error(message: &str, label_for: impl Fn(&str) -> String) -> Option<String> {
-    if let Some(name) = message.strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`')) {
+    if let Some(name) = message.strip_circumfix("missing field `", '`') {
         return Some(format!("fill in “{}”", label_for(name)));
     }
     let (path, rest) = message.split_once(": ")?;

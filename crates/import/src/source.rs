@@ -179,7 +179,7 @@ fn read_path(path: &Path, options: &ImportOptions, collector: &ImportCollector<'
         .and_then(|file| file.take(512).read_to_end(&mut start))
         .map_err(MigrationError::for_file(path))?;
     let refuse = |reason: &str| Err(MigrationError::unreadable(path.display(), reason));
-    match start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&start).trim_ascii_start() {
+    match start.trim_prefix("\u{feff}".as_bytes()).trim_ascii_start() {
         [] => refuse("it is empty"),
         [1, 2, 3, 4, b'c', b'X', b'M', ..] => refuse(USE_DUMP),
         [b'<', ..] => xep_0227::read_file(path, collector).map(of_xml),

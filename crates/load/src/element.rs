@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 /// The name in the element's start tag, with its prefix.
 pub(crate) fn name(element: &str) -> &str {
-    let rest = element.strip_prefix('<').unwrap_or(element);
+    let rest = element.trim_prefix('<');
     rest.split([' ', '\t', '\r', '\n', '/', '>']).next().unwrap_or_default()
 }
 

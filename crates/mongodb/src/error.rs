@@ -169,16 +169,17 @@ impl<'a> MongoRetry<'a> {
 mod tests {
     use super::*;
     use mongodb::bson::doc;
+    use std::assert_matches;
 
     #[test]
     fn errors_inside_an_ok_response_are_found() {
         let check = |response| MongoCallError::check(response).err();
         assert_eq!(check(doc! { "ok": 1, "n": 1 }), None);
         let unreplicated = doc! { "ok": 1, "n": 1, "writeConcernError": { "code": 2, "errmsg": "late" } };
-        assert!(matches!(check(unreplicated), Some(MongoCallError::Transient(_))));
+        assert_matches!(check(unreplicated), Some(MongoCallError::Transient(_)));
         let failed = |code: i32| doc! { "ok": 1, "writeErrors": [{ "code": code, "errmsg": "no" }] };
-        assert!(matches!(check(failed(11_000)), Some(MongoCallError::Permanent(_))));
-        assert!(matches!(check(failed(112)), Some(MongoCallError::Transient(_))));
+        assert_matches!(check(failed(11_000)), Some(MongoCallError::Permanent(_)));
+        assert_matches!(check(failed(112)), Some(MongoCallError::Transient(_)));
     }
 
     #[test]

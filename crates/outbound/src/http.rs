@@ -162,7 +162,7 @@ impl HttpClient {
         let exchange = async {
             let (head, mut body) = self.send(request).await?.into_parts();
             let body = body.read_all(body_bytes_max).await?;
-            let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
+            let text = body.trim_prefix("\u{feff}".as_bytes());
             Ok(Response::from_parts(head, body.slice_ref(text)))
         };
         tokio::time::timeout(timeout, exchange).await.unwrap_or(Err(HttpCallError::TimedOut(timeout)))

@@ -148,6 +148,7 @@ fn ceil_millis(duration: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::cell::RefCell;
     use std::future::poll_fn;
 
@@ -160,7 +161,7 @@ mod tests {
         let mut times = Vec::new();
         for delay in delays {
             let fired = poll_fn(|context| queue.poll(context)).await;
-            assert!(matches!(fired, TimerTarget::Session(0, token) if token == *delay), "{fired:?}");
+            assert_matches!(fired, TimerTarget::Session(0, token) if token == *delay);
             times.push(ceil_millis(queue.start.elapsed()));
         }
         times
@@ -189,7 +190,7 @@ mod tests {
             queue.borrow_mut().insert(Duration::from_millis(5), TimerTarget::Session(0, 1));
         };
         let (fired, ()) = tokio::join!(poll_fn(|context| queue.borrow_mut().poll(context)), insert);
-        assert!(matches!(fired, TimerTarget::Session(0, 1)), "{fired:?}");
+        assert_matches!(fired, TimerTarget::Session(0, 1));
         assert_eq!(ceil_millis(queue.borrow().start.elapsed()), 1_005);
     }
 

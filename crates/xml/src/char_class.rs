@@ -127,6 +127,7 @@ fn word_run(bytes: &[u8], class: u8, others: impl Fn(u64) -> u64) -> usize {
 }
 
 /// The character at the beginning of some bytes.
+#[derive(Debug)]
 pub(crate) enum DecodedChar {
     /// A character, and its length in bytes.
     Char(char, usize),
@@ -203,6 +204,7 @@ pub(crate) fn is_ncname(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn text_runs_end_at_special_characters() {
@@ -225,12 +227,9 @@ mod tests {
         for code in (0x80..=0x10FFFF).filter_map(char::from_u32) {
             let mut buffer = [0; 4];
             let bytes = code.encode_utf8(&mut buffer).as_bytes();
-            assert!(
-                matches!(decode(bytes), DecodedChar::Char(c, n) if c == code && n == bytes.len()),
-                "{code:?}"
-            );
+            assert_matches!(decode(bytes), DecodedChar::Char(c, n) if c == code && n == bytes.len(), "{code:?}");
             for cut in 1..bytes.len() {
-                assert!(matches!(decode(&bytes[..cut]), DecodedChar::Partial), "{code:?}");
+                assert_matches!(decode(&bytes[..cut]), DecodedChar::Partial, "{code:?}");
             }
         }
         for lead in 0x80..=0xFF_u8 {

@@ -274,9 +274,7 @@ impl<'a> RawElement<'a> {
     #[must_use]
     #[inline]
     pub fn range_of(&self, part: &str) -> Option<Range<usize>> {
-        let start = part.as_ptr().addr().checked_sub(self.bytes.as_ptr().addr())?;
-        let end = start.checked_add(part.len())?;
-        (end <= self.bytes.len()).then_some(start..end)
+        self.bytes.substr_range(part).map(Range::from)
     }
 
     /// The attributes in their original order, without namespace declarations.

@@ -117,8 +117,7 @@ fn read_optional_line(input: &mut impl BufRead) -> Result<String, CliError> {
         return Err(refused("interrupted"));
     }
     let line = String::from_utf8(line).map_err(|_| refused("the password must be valid UTF-8"))?;
-    let line = line.strip_suffix('\n').unwrap_or(&line);
-    let line = line.strip_suffix('\r').unwrap_or(line);
+    let line = line.trim_suffix('\n').trim_suffix('\r');
     Ok(line.to_owned())
 }
 

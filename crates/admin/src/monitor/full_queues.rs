@@ -72,6 +72,7 @@ impl HealthMonitor {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn refusals_are_bounded_and_reported_for_a_while() {
@@ -83,6 +84,6 @@ mod tests {
         queues.record(BareJid::parse("shop@example.org").unwrap(), true, now + FULL_QUEUE_ALERT_TTL / 2);
         assert_eq!((queues.inboxes.len(), queues.alerts(now).len()), (FULL_QUEUES_MAX, 2));
         let later = queues.alerts(now + FULL_QUEUE_ALERT_TTL);
-        assert!(matches!(&later[..], [alert] if alert.text.starts_with("Messages from shop@")), "{later:?}");
+        assert_matches!(&later[..], [alert] if alert.text.starts_with("Messages from shop@"));
     }
 }

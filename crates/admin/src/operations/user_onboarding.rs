@@ -58,7 +58,7 @@ impl Onboard {
     /// The address of the new account. A derived username is never one that somebody had or was promised.
     async fn address(&self, context: &AdminContext, domain: &str) -> OperationResult<BareJid> {
         if let Some(typed) = &self.username {
-            let username = typed.trim().strip_suffix(&format!("@{domain}")).unwrap_or(typed.trim());
+            let username = typed.trim().trim_suffix(&format!("@{domain}"));
             return prepare_localpart(username).and_then(|local| BareJid::new(Some(&local), domain)).map_err(|_| {
                 ControlError::bad_request(format!(
                     "“{username:.80}” cannot be a username; use letters, digits, dots and hyphens, and no spaces"

@@ -73,7 +73,7 @@ pub(super) fn encode_request(operation: &str, mut input: Value) -> Vec<u8> {
 
 pub(super) fn decode_request(line: &[u8]) -> OperationResult<ControlRequest> {
     check_length(line, CONTROL_REQUEST_BYTES_MAX)?;
-    let mut parts = line.strip_suffix(b"\n").unwrap_or(line).splitn(2, |byte| *byte == SEPARATOR);
+    let mut parts = line.trim_suffix(b"\n").splitn(2, |byte| *byte == SEPARATOR);
     let mut request = decode(parts.next().unwrap_or_default())?.request.unwrap_or_default();
     if let Some(written) = parts.next() {
         let field = request.pointer_mut("/call/input").and_then(|input| input.get_mut(BULK_FIELD));

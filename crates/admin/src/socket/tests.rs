@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -167,13 +168,13 @@ async fn only_a_dead_socket_is_replaced() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("s");
     drop(std::os::unix::net::UnixListener::bind(&path).expect("bound"));
-    assert!(matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. })));
+    assert_matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. }));
     let server = ControlServer::bind(&path).expect("the dead one is replaced");
-    assert!(matches!(ControlServer::bind(&path), Err(ControlBindError::Running { .. })));
+    assert_matches!(ControlServer::bind(&path), Err(ControlBindError::Running { .. }));
     assert!(path.exists());
     drop(server);
-    assert!(matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. })));
-    assert!(matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(ControlBindError::Io { .. })));
+    assert_matches!(ControlClient::connect(&path), Err(ControlClientError::NotRunning { .. }));
+    assert_matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(ControlBindError::Io { .. }));
 }
 
 #[test]

@@ -175,6 +175,7 @@ impl ScramChallenge {
 mod tests {
     use super::*;
     use crate::tests::{challenge, client_final, pencil, start, tls};
+    use std::assert_matches;
 
     /// The check fails even if the fake keys happen to match the password.
     #[test]
@@ -204,7 +205,7 @@ mod tests {
             let mut exchange = start(&tls(Default::default()), "SCRAM-SHA-1", "srv");
             exchange.on_response(client_first.as_bytes());
             for lookup in lookup {
-                assert!(matches!(exchange.on_credentials(Ok(lookup)), SaslStep::NeedCredentials { .. }));
+                assert_matches!(exchange.on_credentials(Ok(lookup)), SaslStep::NeedCredentials { .. });
             }
             let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
             let last = client_final(HashAlgorithm::Sha1, "pencil", &client_first, &server_first, b"");

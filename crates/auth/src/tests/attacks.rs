@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::assert_matches;
 
 use super::*;
 use SaslFailure::{
@@ -99,7 +100,7 @@ fn wrong_client_final_message_is_refused() {
     let respond_to = |message: &[u8]| {
         run(start(&offer, "SCRAM-SHA-256", "srv"), &[CLIENT_FIRST.as_bytes(), message], Some(&pencil()))
     };
-    assert!(matches!(respond_to(right.as_bytes()), SaslStep::Success { .. }));
+    assert_matches!(respond_to(right.as_bytes()), SaslStep::Success { .. });
 
     let (without_proof, proof) = right.split_once(",p=").unwrap();
     let check = |section: &str, message: String, expected: SaslFailure| {
@@ -138,7 +139,7 @@ fn wrong_client_final_message_is_refused() {
     }
     let extended =
         with_proof(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, "c=biws,r=abcsrv,x=1");
-    assert!(matches!(respond_to(extended.as_bytes()), SaslStep::Success { .. }));
+    assert_matches!(respond_to(extended.as_bytes()), SaslStep::Success { .. });
 
     let other = client_final(HashAlgorithm::Sha256, "pencils", CLIENT_FIRST, &server_first, b"");
     check("3: another password", other, NotAuthorized);
@@ -317,7 +318,7 @@ fn out_of_order_message_never_succeeds() {
     exchange.on_response(CLIENT_FIRST.as_bytes());
     let server_first = challenge(exchange.on_credentials(Ok(CredentialLookup::Account(pencil()))));
     let last = client_final(HashAlgorithm::Sha256, "pencil", CLIENT_FIRST, &server_first, b"");
-    assert!(matches!(exchange.on_response(last.as_bytes()), SaslStep::Success { .. }));
+    assert_matches!(exchange.on_response(last.as_bytes()), SaslStep::Success { .. });
     assert_eq!(failure(exchange.on_response(last.as_bytes())), MalformedRequest);
 
     // No initial response, after the end.

@@ -1,6 +1,7 @@
 //! Tests that only the right message succeeds.
 
 use proptest::prelude::*;
+use std::assert_matches;
 
 use super::*;
 
@@ -65,10 +66,7 @@ fn disabled_account_is_revealed_only_with_correct_password() {
             challenge(exchange.on_credentials(Ok(CredentialLookup::Disabled(credential().clone()))));
         let last = client_final(HashAlgorithm::Sha1, password, CLIENT_FIRST, &server_first, &[9; 32]);
         let step = exchange.on_response(last.as_bytes());
-        assert!(
-            matches!(&step, SaslStep::Failure(refusal) if refusal.condition() == expected),
-            "{password}: {step:?}"
-        );
+        assert_matches!(&step, SaslStep::Failure(refusal) if refusal.condition() == expected, "{password}: {step:?}");
     }
 }
 

@@ -6,6 +6,7 @@ use rcgen::{
     CertificateParams, CustomExtension, DnType, KeyPair, OtherNameValue, SanType, SignatureAlgorithm,
 };
 use sha2::{Digest, Sha256, Sha384};
+use std::assert_matches;
 use stentor_auth::{
     CertificateError, ChannelBindings, ClientIdentities, Credential, CredentialLookup, LoginRefusal,
     Mechanism, MechanismOffer, SaslExchange, SaslFailure, SaslSettings, SaslStep, ServerNonce, ServerSecret,
@@ -117,12 +118,12 @@ fn missing_account_is_refused() {
         SaslExchange::start(&offer, "EXTERNAL", nonce, &ServerSecret::new([0; 32])).unwrap()
     };
     let mut exchange = begin();
-    assert!(matches!(exchange.on_initial_response(None), SaslStep::Challenge(data) if data.is_empty()));
-    assert!(matches!(exchange.on_response(b""), SaslStep::NeedCredentials { .. }));
-    assert!(matches!(
+    assert_matches!(exchange.on_initial_response(None), SaslStep::Challenge(data) if data.is_empty());
+    assert_matches!(exchange.on_response(b""), SaslStep::NeedCredentials { .. });
+    assert_matches!(
         exchange.on_credentials(Ok(CredentialLookup::not_found())),
         SaslStep::Failure(LoginRefusal::UnknownAccount)
-    ));
+    );
 }
 
 /// An otherName of the right type names an account only if its value is exactly one tagged UTF8String.

@@ -1,6 +1,7 @@
 //! Events for slots that are taken over and given away.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::assert_matches;
 use std::sync::Arc;
 use stentor_cluster::limits::HELD_EVENTS_MAX;
 use stentor_cluster::{RouteDecision, SlotRouter};
@@ -64,7 +65,7 @@ fn initial_table() -> Arc<RoutingTable> {
 fn events_for_unowned_slot_wait_for_its_owner() {
     for owner in [OTHER, ME] {
         let mut slot_router = SlotRouter::new(ME, initial_table());
-        assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+        assert_matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held);
         assert!(!slot_router.is_gathering(key().slot()) && slot_router.quiesce([key().slot()]).is_empty());
         assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [0; 0], "it is nobody's");
         let table = next(slot_router.table(), owner);
@@ -91,7 +92,7 @@ fn events_for_slot_of_removed_member_wait_for_the_next_owner() {
     };
     table.apply(&removal).expect("made from this version");
     let mut slot_router = SlotRouter::new(ME, Arc::new(table));
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held);
     let moved = slot_router.install(next(slot_router.table(), ME));
     assert_eq!(numbers(&moved.released), [1]);
 }
@@ -102,15 +103,15 @@ fn gathering_slot_accepts_only_session_ends() {
     let table = next(slot_router.table(), ME);
     slot_router.install(table);
     let session = SessionKey { member: OTHER, arbiter: 0, serial: 1 };
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held);
     let gone = EntityEvent::Session(session, FromSession::Aborted);
-    assert!(matches!(slot_router.admit(&key(), gone), RouteDecision::Local(Epoch(1), _)));
-    assert!(matches!(slot_router.admit(&key(), event(2)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key(), gone), RouteDecision::Local(Epoch(1), _));
+    assert_matches!(slot_router.admit(&key(), event(2)), RouteDecision::Held);
     assert_eq!(slot_router.waiting(), 2);
     assert!(slot_router.is_gathering(key().slot()));
     assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [1, 2]);
     assert!(!slot_router.is_gathering(key().slot()));
-    assert!(matches!(slot_router.admit(&key(), event(3)), RouteDecision::Local(Epoch(1), _)));
+    assert_matches!(slot_router.admit(&key(), event(3)), RouteDecision::Local(Epoch(1), _));
     assert_eq!(slot_router.waiting(), 0);
 }
 
@@ -126,10 +127,10 @@ fn component_binds_before_the_events_that_wait_for_its_domain() {
     table.apply(&change).expect("made from this version");
     let mut slot_router = SlotRouter::new(ME, initial_table());
     slot_router.install(Arc::new(table));
-    assert!(matches!(slot_router.admit(&domain, event(1)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&domain, event(1)), RouteDecision::Held);
     let session = SessionKey { member: OTHER, arbiter: 0, serial: 1 };
     let bind = EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None });
-    assert!(matches!(slot_router.admit(&domain, bind), RouteDecision::Local(Epoch(1), _)));
+    assert_matches!(slot_router.admit(&domain, bind), RouteDecision::Local(Epoch(1), _));
     assert_eq!(numbers(&slot_router.finish_gathering([domain.slot()])), [1]);
 }
 
@@ -143,7 +144,7 @@ fn dead_members_session_events_are_dropped() {
         EntityEvent::Session(session, FromSession::Bind { resource: "x".into(), peer: None })
     };
     for event in [bind(OTHER), event(1), bind(ME)] {
-        assert!(matches!(slot_router.admit(&key(), event), RouteDecision::Held));
+        assert_matches!(slot_router.admit(&key(), event), RouteDecision::Held);
     }
     slot_router.on_member_removed(OTHER);
     assert_eq!(slot_router.waiting(), 2);
@@ -159,14 +160,14 @@ fn waiting_events_follow_a_moved_slot() {
     slot_router.finish_gathering([key().slot()]);
     assert_eq!(slot_router.quiesce([key().slot()]), [key().slot()]);
     assert!(!slot_router.is_gathering(key().slot()));
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
-    assert!(matches!(slot_router.admit(&key(), EntityEvent::Timer(7)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held);
+    assert_matches!(slot_router.admit(&key(), EntityEvent::Timer(7)), RouteDecision::Held);
     assert_eq!(numbers(&slot_router.finish_gathering([key().slot()])), [0; 0], "it is not gathering");
     let table = next(slot_router.table(), OTHER);
     let moved = slot_router.install(table);
     assert_eq!(numbers(&moved.released), [1], "a timer stays");
     assert!(moved.lost.contains(&key().slot()));
-    assert!(matches!(slot_router.admit(&key(), event(2)), RouteDecision::Remote(OTHER, Epoch(2), _)));
+    assert_matches!(slot_router.admit(&key(), event(2)), RouteDecision::Remote(OTHER, Epoch(2), _));
     assert!(slot_router.is_stale(key().slot(), Epoch(1)) && !slot_router.is_stale(key().slot(), Epoch(2)));
 }
 
@@ -177,13 +178,13 @@ fn waiting_events_return_to_a_slot_that_stays() {
     slot_router.install(table);
     slot_router.finish_gathering([key().slot()]);
     slot_router.quiesce([key().slot()]);
-    assert!(matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key(), event(1)), RouteDecision::Held);
     let moved = slot_router.install(next(slot_router.table(), ME));
     assert!(moved.lost.contains(&key().slot()) && moved.slots.contains(&key().slot()));
     let (key, event) = moved.released.into_iter().next().expect("what waited");
-    assert!(matches!(slot_router.admit(&key, event), RouteDecision::Held));
+    assert_matches!(slot_router.admit(&key, event), RouteDecision::Held);
     assert_eq!(numbers(&slot_router.finish_gathering([key.slot()])), [1]);
-    assert!(matches!(slot_router.admit(&key, self::event(2)), RouteDecision::Local(Epoch(2), _)));
+    assert_matches!(slot_router.admit(&key, self::event(2)), RouteDecision::Local(Epoch(2), _));
 }
 
 #[test]
@@ -195,7 +196,7 @@ fn waiting_presence_does_not_follow_a_moved_slot() {
         slot_router.quiesce([key().slot()]);
         let presence = EntityEvent::Relay(Stanza::parse("<presence/>").unwrap());
         for event in [event(1), presence] {
-            assert!(matches!(slot_router.admit(&key(), event), RouteDecision::Held));
+            assert_matches!(slot_router.admit(&key(), event), RouteDecision::Held);
         }
         let moved = slot_router.install(next(slot_router.table(), owner));
         let stays = usize::from(owner == ME);
@@ -249,7 +250,7 @@ fn number_of_waiting_events_is_limited() {
     let table = next(slot_router.table(), ME);
     slot_router.install(table);
     for number in 0..HELD_EVENTS_MAX as u64 {
-        assert!(matches!(slot_router.admit(&key(), event(number)), RouteDecision::Held));
+        assert_matches!(slot_router.admit(&key(), event(number)), RouteDecision::Held);
     }
-    assert!(matches!(slot_router.admit(&key(), event(0)), RouteDecision::Rejected(_)));
+    assert_matches!(slot_router.admit(&key(), event(0)), RouteDecision::Rejected(_));
 }

@@ -2,6 +2,7 @@
 
 use crate::counting::counted;
 use bytes::BytesMut;
+use std::assert_matches;
 use stentor_cluster::wire::{EventSource, Frame, FramePayload, WireVersion, encode};
 use stentor_engine::{EntityEvent, EntityKey, Epoch, ForwardedStanza, LogId, OutboxEntryId, Slot};
 use stentor_xmpp::{BareJid, Stanza};
@@ -36,7 +37,7 @@ fn forwarded_message_needs_few_allocations() {
     let mut input = BytesMut::from(&encoded.bytes()[..]);
     let (decoded, decoding, _) =
         counted(|| Frame::read(&mut input).map(|frame| frame.map(|frame| frame.decode())));
-    assert!(matches!(decoded, Ok(Some(Ok(FramePayload::Event { .. })))));
+    assert_matches!(decoded, Ok(Some(Ok(FramePayload::Event { .. }))));
     assert!(encoding <= 2 && decoding <= parsed + 1, "{encoding} and {decoding}, {parsed} for the stanza");
 }
 

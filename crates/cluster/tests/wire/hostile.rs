@@ -4,6 +4,7 @@ use crate::samples::carried;
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use std::assert_matches;
 use stentor_cluster::limits::{FANOUT_TARGETS_MAX, FRAME_BYTES_MAX, HELLO_BYTES_MAX, LIST_ITEMS_MAX};
 use stentor_cluster::wire::{Frame, FrameClass, FramePayload, LinkHello, WireError, WireVersion, encode};
 use stentor_engine::{
@@ -44,7 +45,7 @@ fn frame_with_invalid_length_is_refused() {
     let most = u32::try_from(FRAME_BYTES_MAX).unwrap() - 4;
     assert_eq!(read(&header(most, 2, 1)), Ok(None));
     assert_eq!(read(&header(most + 1, 2, 1)), Err(WireError::TooLong(FRAME_BYTES_MAX + 1)));
-    assert!(matches!(read(&header(u32::MAX, 2, 1)), Err(WireError::TooLong(_))));
+    assert_matches!(read(&header(u32::MAX, 2, 1)), Err(WireError::TooLong(_)));
     // The limit for a greeting is far lower, because it can come from anybody.
     let most = u32::try_from(HELLO_BYTES_MAX).unwrap() - 4;
     assert_eq!(LinkHello::read(&mut BytesMut::from(&header(most, 2, 1)[..])), Ok(None));
@@ -153,7 +154,7 @@ fn list_longer_than_its_body_is_refused() {
     let check = |kind, body: &[&[u8]]| {
         let body = Bytes::from(body.concat());
         let decoded = Frame { version: WireVersion::V2, kind, body }.decode();
-        assert!(matches!(decoded, Err(WireError::Malformed(_))), "{decoded:?}");
+        assert_matches!(decoded, Err(WireError::Malformed(_)));
     };
     check(0x86, &[&source, &huge]);
     check(0x86, &[&source, &[11], b"<presence/>", &huge]);

@@ -1,6 +1,7 @@
 //! The session's side of an attachment: the numbers that it counts, and the copies that it keeps.
 
 use bytes::Bytes;
+use std::assert_matches;
 use stentor_engine::limits::{INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use stentor_engine::{
     Attachment, FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, SessionHandover, StreamId,
@@ -31,7 +32,7 @@ fn stanzas_are_counted_from_enabling_management() {
     assert!(attachment.enable(StreamId(8), true, None).is_none(), "only once");
     assert_eq!(first(&attachment.receive(stanzas(1))), 3);
     attachment.on_enabled(Some(StreamId(7)));
-    assert!(matches!(attachment.handled_locally(None), FromSession::HandledLocally { number: 4, .. }));
+    assert_matches!(attachment.handled_locally(None), FromSession::HandledLocally { number: 4, .. });
     assert_eq!(attachment.handled(), StanzaCounter(0));
     attachment.confirmed(3);
     assert_eq!(attachment.handled(), StanzaCounter(1));
@@ -72,10 +73,10 @@ fn unmanaged_stream_survives_without_unconfirmed_messages() {
     attachment.handled_locally(None);
     let handover = attach(&attachment).expect("presence is copied");
     assert_eq!((handover.attachment, handover.confirmed), (1, 0));
-    assert!(matches!(
+    assert_matches!(
         *handover.unconfirmed,
         [UnconfirmedStanza::Stanza(_), UnconfirmedStanza::HandledLocally(None)]
-    ));
+    );
     attachment.receive(stanzas(1));
     assert!(attach(&attachment).is_none());
     attachment.confirmed(3);
@@ -135,7 +136,7 @@ fn pending_enable_request_is_retried() {
     }));
     assert_eq!(attach(&attachment).expect("nothing is under way").snapshot.management, None);
     attachment.on_attached(3);
-    assert!(matches!(
+    assert_matches!(
         attachment.pending_enable_request(),
         Some(FromSession::EnableManagement {
             attachment: 3,
@@ -143,7 +144,7 @@ fn pending_enable_request_is_retried() {
             resume: true,
             max: Some(9)
         })
-    ));
+    );
     attachment.on_enabled(Some(StreamId(7)));
     assert!(attachment.pending_enable_request().is_none());
 }

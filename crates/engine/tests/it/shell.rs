@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use std::assert_matches;
 use stentor_engine::{
     ClusterMemberId, Collection, CommandReply, Effects, Entity, EntityEvent, EntityKey, Epoch, FromSession,
     Now, OutgoingEffect, QueryResult, RequestId, RetireReason, SessionKey, Shell, ShellOutput, StoreQuery,
@@ -107,7 +108,7 @@ fn replied_ids(outputs: &[ShellOutput]) -> Vec<u64> {
 fn events_wait_until_the_entity_is_loaded() {
     let mut outputs = Vec::new();
     let mut shell = shell(&mut outputs);
-    assert!(matches!(outputs.as_slice(), [ShellOutput::Load(_)]));
+    assert_matches!(outputs.as_slice(), [ShellOutput::Load(_)]);
     outputs.clear();
     shell.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
     shell.handle(Now::default(), EntityEvent::Timer(2), &mut outputs);
@@ -151,10 +152,10 @@ fn sessions_reattach_when_their_entity_is_lost() {
     lost.reload(&(), &mut outputs);
     // Each session is asked once to attach again. The session that was to end does end.
     assert_eq!(session_messages(&outputs), [(2, false), (1, true), (9, true)]);
-    assert!(matches!(
+    assert_matches!(
         outputs.iter().find(|o| matches!(o, ShellOutput::Send(OutgoingEffect::Reply(..)))),
         Some(ShellOutput::Send(OutgoingEffect::Reply(_, CommandReply::Failed)))
-    ));
+    );
     outputs.clear();
     lost.on_loaded(Now::default(), vec![], &mut outputs);
     assert_eq!(replied_ids(&outputs), [1], "what the lost one left is handled first");

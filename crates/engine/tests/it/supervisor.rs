@@ -1,6 +1,7 @@
 //! Tests entities that panic, become idle or retire.
 
 use bytes::Bytes;
+use std::assert_matches;
 use std::sync::Arc;
 use stentor_engine::limits::PANICS_MAX;
 use stentor_engine::{
@@ -74,7 +75,7 @@ fn panicked_entity_is_reloaded_and_its_session_reattaches() {
     let mut supervisor = supervisor();
     handle(&mut supervisor, write());
     let (failure, outputs) = handle(&mut supervisor, panic_trigger());
-    assert!(matches!(failure, Some(EntityFailure::Panicked(1))), "{failure:?}");
+    assert_matches!(failure, Some(EntityFailure::Panicked(1)));
     let is_reattach = |output: &ShellOutput| matches!(output, ShellOutput::Send(OutgoingEffect::Session(session, ToSession::Reattach)) if *session == SESSION);
     assert!(outputs.iter().any(is_reattach), "{outputs:?}");
     assert!(outputs.iter().any(|output| matches!(output, ShellOutput::Load(_))), "{outputs:?}");
@@ -84,37 +85,38 @@ fn panicked_entity_is_reloaded_and_its_session_reattaches() {
     handle(&mut supervisor, SupervisorMessage::Loaded(Vec::new()));
     handle(&mut supervisor, write());
     let (failure, _) = handle(&mut supervisor, SupervisorMessage::Committed(1, Err(CommitError::Conflict)));
-    assert!(matches!(failure, Some(EntityFailure::CommitRejected(CommitError::Conflict))), "{failure:?}");
+    assert_matches!(failure, Some(EntityFailure::CommitRejected(CommitError::Conflict)));
 }
 
 #[test]
 fn entity_is_abandoned_after_too_many_panics() {
     let mut supervisor = supervisor();
     for _ in 0..=PANICS_MAX {
-        assert!(matches!(handle(&mut supervisor, panic_trigger()).0, Some(EntityFailure::Panicked(_))));
+        assert_matches!(handle(&mut supervisor, panic_trigger()).0, Some(EntityFailure::Panicked(_)));
         handle(&mut supervisor, SupervisorMessage::Loaded(Vec::new()));
     }
-    assert!(matches!(
+    assert_matches!(
         handle(&mut supervisor, panic_trigger()).0,
         Some(EntityFailure::TooManyPanics(EntityEvent::Session(..)))
-    ));
+    );
 }
 
 #[test]
 fn entity_stops_after_uninterrupted_idle_period() {
     let mut supervisor = supervisor();
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Idle { is_vacant: false }));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Idle { is_vacant: false });
     handle(&mut supervisor, write());
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Continue);
     handle(&mut supervisor, SupervisorMessage::Committed(1, Ok(())));
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Continue);
     handle(&mut supervisor, SupervisorMessage::StopIfIdle);
-    assert!(
-        matches!(supervisor.next_action(|| true), SupervisorAction::Idle { .. }),
+    assert_matches!(
+        supervisor.next_action(|| true),
+        SupervisorAction::Idle { .. },
         "something came meanwhile"
     );
     handle(&mut supervisor, SupervisorMessage::StopIfIdle);
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_)));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_));
     assert!(supervisor.gate().enter().is_err(), "nothing more comes in");
 }
 
@@ -123,7 +125,7 @@ fn entity_retires_once_its_writes_are_durable() {
     let mut supervisor = supervisor();
     handle(&mut supervisor, write());
     handle(&mut supervisor, SupervisorMessage::Retire);
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Continue));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Continue);
     handle(&mut supervisor, SupervisorMessage::Committed(1, Ok(())));
-    assert!(matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_)));
+    assert_matches!(supervisor.next_action(|| true), SupervisorAction::Stop(_));
 }

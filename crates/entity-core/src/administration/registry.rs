@@ -247,6 +247,7 @@ impl Entity for AdminRegistry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use stentor_engine::{LogRow, OutgoingEffect, StoredRecord};
 
     fn send_request(registry: &mut AdminRegistry, number: u64, request: &RegistryRequest) -> Effects {
@@ -269,9 +270,7 @@ mod tests {
             LogAppend { id: LogId(10), contact: Some("a.example".into()), value: "\u{ffff}<&".into() };
         assert_eq!(first.writes(), [StoreWrite::Append(entry)]);
         let [OutgoingEffect::Query(token, queries), _] = first.outgoing() else { panic!("{first:?}") };
-        assert!(
-            matches!(&queries[1], StoreQuery::LogBetween { contact: Some(domain), .. } if &**domain == "a.example")
-        );
+        assert_matches!(&queries[1], StoreQuery::LogBetween { contact: Some(domain), .. } if &**domain == "a.example");
         for number in 2..=3 {
             assert_eq!(send_request(&mut registry, number, &request).outgoing().len(), 1);
         }
@@ -297,11 +296,11 @@ mod tests {
     fn record_is_taken_only_once() {
         let mut registry = AdminRegistry { position: Some(LogId(0)), ..AdminRegistry::default() };
         let request = RegistryRequest::Take(vec!["a".to_owned()]);
-        assert!(matches!(send_request(&mut registry, 1, &request).outgoing(), [OutgoingEffect::Query(0, _)]));
-        assert!(matches!(
+        assert_matches!(send_request(&mut registry, 1, &request).outgoing(), [OutgoingEffect::Query(0, _)]);
+        assert_matches!(
             send_request(&mut registry, 2, &request).outgoing(),
             [OutgoingEffect::Reply(RequestId(2), CommandReply::NotFound)]
-        ));
+        );
         let record = StoredRecord { key: "a".into(), version: 1, value: "{}".into() };
         let mut effects = Effects::new();
         registry.handle(
@@ -310,6 +309,6 @@ mod tests {
             &mut effects,
         );
         assert_eq!(effects.writes(), [StoreWrite::Delete { collection: RECORDS, key: "a".into() }]);
-        assert!(matches!(effects.outgoing(), [OutgoingEffect::Reply(RequestId(1), CommandReply::Done)]));
+        assert_matches!(effects.outgoing(), [OutgoingEffect::Reply(RequestId(1), CommandReply::Done)]);
     }
 }

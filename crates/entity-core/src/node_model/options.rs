@@ -235,7 +235,7 @@ pub fn field_name(name: &str) -> String {
 
 /// The short name of the option with this field.
 pub(super) fn short_name(field: &str) -> &str {
-    if field == WAKE_FIELD { WAKE } else { field.strip_prefix("pubsub#").unwrap_or(field) }
+    if field == WAKE_FIELD { WAKE } else { field.trim_prefix("pubsub#") }
 }
 
 /// Collects an operator's assignments. A repeated option adds a value to a list, and replaces any other value.

@@ -131,7 +131,7 @@ impl<'a> OccupantSignal<'a> {
     fn parse_live_message(element: &'a str) -> Option<Self> {
         let values = element.strip_prefix("<said xmlns='")?.get(NS.len()..)?.strip_prefix("' after='")?;
         let (after, rest) = values.split_at_checked(values.bytes().position(|byte| byte == b'\'')?)?;
-        Some(Self::Message { after, id: Some(rest.strip_prefix("' id='")?.strip_suffix("'/>")?) })
+        Some(Self::Message { after, id: Some(rest.strip_circumfix("' id='", "'/>")?) })
     }
 
     /// Adds the signal to a stanza.

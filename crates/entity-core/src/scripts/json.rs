@@ -40,7 +40,7 @@ pub fn quote_long_integers(json: &[u8]) -> Cow<'_, [u8]> {
 
 /// True for a valid integer of JSON that is neither an `i64` nor a `u64`.
 fn is_long_integer(number: &[u8]) -> bool {
-    let digits = number.strip_prefix(b"-").unwrap_or(number);
+    let digits = number.trim_prefix(b"-");
     let is_integer = matches!(digits, [b'1'..=b'9', ..]) && digits.iter().all(u8::is_ascii_digit);
     let is_long = |text: &str| text.parse::<i64>().is_err() && text.parse::<u64>().is_err();
     is_integer && str::from_utf8(number).is_ok_and(is_long)

@@ -36,7 +36,7 @@ pub fn queue_key(webhook: &str, number: u16) -> Option<EntityKey> {
 
 /// The name of the webhook whose queue has this address.
 pub fn webhook_name(queue: &BareJid) -> Option<&str> {
-    let numbered = queue.as_str().strip_prefix(ADDRESS.0)?.strip_suffix(ADDRESS.1)?;
+    let numbered = queue.as_str().strip_circumfix(ADDRESS.0, ADDRESS.1)?;
     Some(numbered.rsplit_once('.')?.0)
 }
 

@@ -41,7 +41,7 @@ impl RequestPart {
     /// The part after a line of this part. `None` if there is any doubt, as after a chunk extension or a trailer.
     fn after_line(self, line: &[u8]) -> Option<Self> {
         let is_whole = line.len() < LINE_BYTES_MAX;
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         Some(match (self, line) {
             (Self::RequestLine | Self::LastChunkEnd, []) => Self::RequestLine,
             (Self::RequestLine, _) if !line.starts_with(b"CONNECT ") => Self::Header(None),

@@ -23,8 +23,8 @@ pub(crate) fn read_groups(path: &Path, collector: &ImportCollector<'_>) -> Resul
     let mut groups = SharedGroups::default();
     let mut current = "";
     for line in text.trim_start_matches('\u{feff}').lines().map(str::trim).filter(|line| !line.is_empty()) {
-        if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-            current = name.strip_prefix('+').unwrap_or(name);
+        if let Some(name) = line.strip_circumfix('[', ']') {
+            current = name.trim_prefix('+');
             if current != name {
                 collector.report_changed(
                     current,

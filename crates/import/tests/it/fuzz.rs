@@ -1,5 +1,6 @@
 //! Bodies of fuzz targets. The bytes are read as Prosody's Lua, or as Erlang terms.
 
+use std::assert_matches;
 use stentor_import::erlang::{self, ErlangTerm, SyntaxError};
 use stentor_import::lua::{self, LuaValue};
 
@@ -31,7 +32,7 @@ pub(crate) fn lua(data: &[u8]) {
     let again = written(&read(text.as_bytes()).expect("it is valid").expect("it is there"));
     assert_eq!(again.matches('\\').count(), text.matches('\\').count(), "{text}");
     let cut = text.as_bytes().get(..1 + data.len() % (text.len() - 1)).unwrap_or_default();
-    assert!(matches!(read(cut), Err(SyntaxError::Truncated(_))), "{text} at {}", cut.len());
+    assert_matches!(read(cut), Err(SyntaxError::Truncated(_)), "{text} at {}", cut.len());
 }
 
 fn erlang_text(term: &ErlangTerm) -> String {

@@ -2,6 +2,7 @@
 
 use crate::fuzz;
 use proptest::prelude::*;
+use std::assert_matches;
 use std::io::Read;
 use stentor_import::erlang::{self, ErlangTerm, SyntaxError};
 use stentor_import::lua::{self, LuaValue};
@@ -39,7 +40,7 @@ fn lua_values_are_read() {
 #[test]
 fn lua_code_is_refused() {
     for given in ["os.exit() ", "return print('a') ", "return {1 + 1}", r#"return "\256" "#, "return {a.b}"] {
-        assert!(matches!(lua(given.as_bytes()), Err(SyntaxError::Malformed(1, _))), "{given}");
+        assert_matches!(lua(given.as_bytes()), Err(SyntaxError::Malformed(1, _)), "{given}");
     }
 }
 

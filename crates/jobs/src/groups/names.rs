@@ -9,7 +9,7 @@ impl JobContext {
     /// The groups of a host whose name and id have each word of a text, sorted by name.
     pub async fn search_groups(&self, host: &str, text: &str) -> ControlResult<Vec<(String, GroupRecord)>> {
         let text = text.trim().to_lowercase();
-        let text = text.strip_suffix(&format!("@{host}")).unwrap_or(&text);
+        let text = text.trim_suffix(&format!("@{host}"));
         let is_match =
             |id: &str, head: &GroupRecord| head.exists && has_words(&format!("{} {id}", head.name), text);
         let mut found = self.group_heads(host, None, usize::MAX, is_match).await?;

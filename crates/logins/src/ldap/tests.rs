@@ -1,6 +1,7 @@
 //! Responses that OpenLDAP and Samba never give, from a scripted server.
 
 use ldap3::asn1::parse_tag;
+use std::assert_matches;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -148,9 +149,6 @@ async fn deeply_nested_response_is_an_outage() {
             LdapProvider::new(&LoginSettings { ldap, timeout_seconds: 120, ..LoginSettings::default() })
                 .unwrap();
         let found = ldap.verify(login, &mut LoginTrace::default()).await;
-        assert!(
-            matches!(&found, Err(ProviderLoginError::Unavailable(why)) if why.0.contains(expected)),
-            "{found:?}"
-        );
+        assert_matches!(&found, Err(ProviderLoginError::Unavailable(why)) if why.0.contains(expected));
     }
 }

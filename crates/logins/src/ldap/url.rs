@@ -18,7 +18,7 @@ pub struct LdapUrl {
 impl LdapUrl {
     /// `None` if the text has anything but a scheme, a host and a port.
     pub fn parse(text: &str) -> Option<Self> {
-        let text = text.strip_suffix('/').unwrap_or(text);
+        let text = text.trim_suffix('/');
         // The port may have a plus sign.
         let text = text.replacen(":+", ":", 1);
         // The parser would silently drop an empty user name, an empty port and white space.

@@ -177,6 +177,7 @@ fn id_text(attribute: &str, value: &[u8]) -> String {
 mod tests {
     use super::super::LdapPreset;
     use super::*;
+    use std::assert_matches;
 
     /// Each entry is a name, with `!` before it if it is disabled.
     fn check(suffix: &str, entries: &[&str], expected: &str) {
@@ -214,9 +215,9 @@ mod tests {
     fn entry_without_an_id_is_ambiguous() {
         let schema = LdapSchema::from_preset(LdapPreset::GroupOfNames);
         let entry = LdapEntry::with_values("cn=a", &[]);
-        assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Ambiguous(_)));
+        assert_matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Ambiguous(_));
         let schema = LdapSchema { id_attribute: String::new(), ..schema };
-        assert!(matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Enabled { .. }));
+        assert_matches!(enabled(&schema, &entry, "a"), LdapUserStatus::Enabled { .. });
     }
 
     #[test]
@@ -225,9 +226,7 @@ mod tests {
         {
             let entry = LdapEntry::with_values("cn=a", &[("entryUUID", b"1"), (attribute, time.as_bytes())]);
             let status = enabled(&LdapSchema::from_preset(LdapPreset::GroupOfNames), &entry, "a");
-            assert!(
-                matches!(status, LdapUserStatus::Enabled { identity, .. } if identity.password_changed.as_deref() == Some(time))
-            );
+            assert_matches!(status, LdapUserStatus::Enabled { identity, .. } if identity.password_changed.as_deref() == Some(time));
         }
     }
 

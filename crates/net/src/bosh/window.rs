@@ -238,6 +238,7 @@ impl<A> BoshRequestWindow<A> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn window() -> BoshRequestWindow<u32> {
         let first = BoshBody {
@@ -251,10 +252,7 @@ mod tests {
         assert!(window.on_request(first, 0, at(0)).responses.is_empty(), "the features are awaited");
         window.push_element("<features/>");
         let responses = window.take_due_responses(at(0));
-        assert!(
-            matches!(&*responses, [(0, text)] if text.contains("sid='secret'") && text.contains("<features/>")),
-            "{responses:?}"
-        );
+        assert_matches!(&*responses, [(0, text)] if text.contains("sid='secret'") && text.contains("<features/>"));
         window
     }
 
@@ -307,7 +305,7 @@ mod tests {
         let body = |rid: u64| BoshBody { rid, ..BoshBody::default() };
         assert!(window.on_request(body(12), 12, at(1)).bodies.is_empty());
         let again = window.on_request(body(12), 99, at(1));
-        assert!(matches!(&*again.responses, [(12, text)] if text.contains("type='error'")), "{again:?}");
+        assert_matches!(&*again.responses, [(12, text)] if text.contains("type='error'"), "{again:?}");
         let actions = window.on_request(body(11), 11, at(1));
         assert_eq!(actions.bodies.iter().map(|body| body.rid).collect::<Vec<_>>(), [11, 12]);
     }
@@ -341,10 +339,7 @@ mod tests {
         window.end(Some(BoshCondition::RemoteStreamError));
         assert!(window.take_due_responses(at(1)).is_empty() && !window.is_over(at(1)));
         let actions = window.on_request(BoshBody { rid: 11, ..BoshBody::default() }, 11, at(2));
-        assert!(
-            matches!(&*actions.responses, [(11, text)] if text.contains("<stream:error/></body>")),
-            "{actions:?}"
-        );
+        assert_matches!(&*actions.responses, [(11, text)] if text.contains("<stream:error/></body>"), "{actions:?}");
         assert!(window.is_over(at(2)));
     }
 

@@ -127,7 +127,7 @@ fn other_name(value: &[u8], tag: Tag) -> Option<&str> {
 
 /// The domain in the form for DNS, TLS and certificates: A-labels, and IP addresses without brackets.
 pub(super) fn ascii(domain: &str) -> Option<String> {
-    match domain.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+    match domain.strip_circumfix('[', ']') {
         Some(address) => Some(address.to_owned()),
         None => idna::domain_to_ascii(domain).ok().filter(|name| !name.is_empty()),
     }

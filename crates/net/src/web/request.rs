@@ -122,6 +122,7 @@ fn has_token(headers: &[Header<'_>], name: &str, token: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     const UPGRADE: &str = "GET /ws HTTP/1.1\r\nHost: example.org\r\nUpgrade: WebSocket\r\nConnection: keep-alive, Upgrade\r\n\
         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: a, xmpp\r\n\r\n";
@@ -160,7 +161,7 @@ mod tests {
     #[test]
     fn key_of_another_length_is_accepted() {
         let request = UPGRADE.replace("dGhlIHNhbXBsZSBub25jZQ==", "c2hvcnQ=");
-        assert!(matches!(read(request.as_bytes(), false), FirstHttpRequest::WebSocket { .. }));
+        assert_matches!(read(request.as_bytes(), false), FirstHttpRequest::WebSocket { .. });
     }
 
     #[test]

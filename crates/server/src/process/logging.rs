@@ -141,7 +141,7 @@ impl<W: io::Write> io::Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // The layer writes one complete line at once. Its end is the only valid control character in it.
         let text = String::from_utf8_lossy(bytes);
-        let line = text.strip_suffix('\n').unwrap_or(&text);
+        let line = text.trim_suffix('\n');
         let mut line = escaped(line);
         line.push('\n');
         self.0.write_all(line.as_bytes())?;

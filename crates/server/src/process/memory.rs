@@ -11,7 +11,7 @@ pub(super) fn memory_bytes() -> Option<u64> {
 
 fn memory_limit_from(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let machine = read(Path::new("/proc/meminfo"))?;
-    let total = machine.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
+    let total = machine.lines().find_map(|line| line.strip_circumfix("MemTotal:", "kB"))?;
     let total = total.trim().parse::<u64>().ok()?.saturating_mul(1_024);
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let own = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();

@@ -31,7 +31,7 @@ impl ResidentMemory {
 
 /// The size in the line of the process's status that begins with `name`.
 fn status_bytes(status: &str, name: &str) -> Option<u64> {
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"))?;
+    let kibibytes = status.lines().find_map(|line| line.strip_circumfix(name, "kB"))?;
     kibibytes.trim().parse::<u64>().ok()?.checked_mul(1_024)
 }
 

@@ -105,6 +105,7 @@ fn to_input_message(error: AccountInputError) -> AccountLinkError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use stentor_xmpp::StanzaError;
 
     #[test]
@@ -118,8 +119,8 @@ mod tests {
             StanzaCondition::Conflict,
         ] {
             let error = convert(condition);
-            assert!(matches!(&error, AccountLinkError::Rejected(text) if text == "Pay first."), "{error:?}");
+            assert_matches!(&error, AccountLinkError::Rejected(text) if text == "Pay first.");
         }
-        assert!(matches!(convert(StanzaCondition::InternalServerError), AccountLinkError::Internal));
+        assert_matches!(convert(StanzaCondition::InternalServerError), AccountLinkError::Internal);
     }
 }

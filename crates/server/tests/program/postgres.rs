@@ -1,6 +1,7 @@
 //! The program with PostgreSQL, as a single server and as a member of a cluster.
 
 use rustix::process::Signal;
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
@@ -154,7 +155,7 @@ fn unfinished_write_is_reported_until_it_is_committed() {
     let mut add = stentor(folder, &["user", "add", "a@example.org", "--password", "secret"]);
     let _adding = ChildProcess::spawn(add.stdout(Stdio::null()).stderr(Stdio::null())).expect("it runs");
     let warnings = warnings_in_state(folder, "unreachable");
-    assert!(matches!(&warnings[..], [text] if text.contains("have not finished")), "{warnings:?}");
+    assert_matches!(&warnings[..], [text] if text.contains("have not finished"));
     let metrics = values(http);
     assert!(metrics["stentor_store_oldest_write_seconds"] >= 10.0);
     assert_eq!(metrics[r#"stentor_health_alerts{subject="database",urgent="true"}"#], 1.0);
@@ -177,7 +178,7 @@ fn member_without_its_database_is_not_shown_as_serving() {
     let is_stalled = || String::from_utf8_lossy(&run(folder, &["overview"]).stdout).contains("stalled");
     poll_until(TIMEOUT, || is_stalled().then_some(())).expect("the overview shows the stall");
     let warnings = warnings_in_state(folder, "unreachable");
-    assert!(matches!(&warnings[..], [text] if text.contains("cannot renew its lease")), "{warnings:?}");
+    assert_matches!(&warnings[..], [text] if text.contains("cannot renew its lease"));
     assert_eq!((get(http, "/ready").0, get(http, "/health").0), ("503".to_owned(), "200".to_owned()));
 }
 

@@ -1,5 +1,6 @@
 //! Connections and TLS.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Read, Write};
 use std::sync::Arc;
 
@@ -205,7 +206,7 @@ fn fragmented_hello(server: &CheckedServer) {
         let mut response = Vec::new();
         // The connection ends. The server does not loop over input that can never become complete.
         let ended = socket.read_to_end(&mut response).map_err(|error| error.kind());
-        assert!(matches!(ended, Ok(_) | Err(ErrorKind::ConnectionReset)), "{sent:?}: {ended:?}");
+        assert_matches!(ended, Ok(_) | Err(ErrorKind::ConnectionReset), "{sent:?}: {ended:?}");
         assert!(response.first().is_none_or(|kind| *kind == 0x15), "{sent:?}: {response:?}");
     }
 }

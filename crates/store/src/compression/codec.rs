@@ -50,7 +50,7 @@ pub(super) fn compress(level: FormatLevel, owner: &str, id: LogId, entry: &[u8])
     if entry.len() > COMPRESSED_ENTRY_BYTES_MAX {
         return None;
     }
-    let content = entry.strip_prefix(START)?.strip_suffix(END)?;
+    let content = entry.strip_circumfix(START, END)?;
     let (time, xml) = split_time(content)?;
     BUFFERS.with_borrow_mut(|CompressionBuffers { text, data, out }| {
         text.clear();

@@ -5,6 +5,7 @@ mod owner_index;
 use super::{KeyBounds, OrderedBackend, OrderedTable, RowChanges, RowVisitor, ScanDirection, TableView};
 use crate::backend::{StoreBackend, StoreError, StoreFailure};
 use crate::owner_index::OwnerList;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
@@ -200,6 +201,6 @@ fn unknown_key_ends_an_export() {
         let table = MapTable::default();
         table.rows.lock().unwrap().insert(key.into(), vec![1, 0, 0, 0, 0, 0, 0, 0, 0]);
         let result = OrderedBackend::new(table).reader().rows(&mut |_| true);
-        assert!(matches!(result, Err(StoreError::Corrupt(_))), "{key:?}: {result:?}");
+        assert_matches!(result, Err(StoreError::Corrupt(_)), "{key:?}: {result:?}");
     }
 }

@@ -5,6 +5,7 @@ use crate::engines::*;
 use crate::postgres::PostgresTestServer;
 use crate::{log, mongo, owners};
 use bytes::Bytes;
+use std::assert_matches;
 use stentor_engine::{
     Collection, CommitError, LogAppend, LogId, LogRow, Precondition, QueryResult, StoreQuery, StoreWrite,
 };
@@ -384,11 +385,8 @@ fn long_names(engine_fixture: &mut EngineFixture) {
     ] {
         let refused =
             engine_fixture.commit(vec![set(&romeo, vec![write]), set(&juliet, vec![delete(ROSTER, "a")])]);
-        assert!(
-            matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == romeo),
-            "{}: {refused:?}",
-            engine_fixture.name
-        );
+        assert_matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == romeo, "{}: {refused:?}",
+            engine_fixture.name);
     }
     assert_eq!(engine_fixture.backend().failure(), None);
     let fits = "x".repeat(KEY_BYTES_MAX / 2);

@@ -3,6 +3,7 @@
 use crate::databases::DatabaseKind;
 use crate::engines::*;
 use bytes::Bytes;
+use std::assert_matches;
 use stentor_engine::{LogAppend, LogId, Precondition, StoreWrite};
 use stentor_store::{
     MemoryBackend, RestoreError, RestoreSummary, StorageEngine, StoreBackend, StoreConfig, StoreOpenError,
@@ -105,7 +106,7 @@ fn export_moves_between_any_two_engines(databases: &[DatabaseKind]) {
             to.reopen();
             assert_eq!(sorted(&text_of(to.backend())), sorted(&text), "{what}");
             crate::owners::assert_index_matches_rows(&what, &*to.backend().reader());
-            assert!(matches!(restore(to.backend(), text.as_bytes()), Err(RestoreError::HasRows)), "{what}");
+            assert_matches!(restore(to.backend(), text.as_bytes()), Err(RestoreError::HasRows), "{what}");
             let romeo = user("romeo@example.org");
             assert_eq!(to.commit(vec![set(&romeo, vec![append(9, "used")])]).len(), 1, "{what}");
             to.write(&romeo, vec![append(10, "next"), put(ROSTER, "a", "next", Precondition::Version(2))]);
@@ -129,13 +130,13 @@ fn import_creates_a_folder_of_any_engine() {
             let backend = open_backend(&config).unwrap();
             assert_eq!(sorted(&text_of(&*backend)), sorted(&text), "{} to {}", from.name(), to.name());
             let again = import(&config, text.as_bytes()).unwrap_err();
-            assert!(matches!(again, RestoreError::NotEmpty(_)), "{again}");
+            assert_matches!(again, RestoreError::NotEmpty(_), "{again}");
             assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 1, "nothing else is left");
         }
         let mut memory = MemoryBackend::new();
         restore(&mut memory, text.as_bytes()).unwrap();
         assert_eq!(sorted(&text_of(&memory)), sorted(&text), "{} to memory", from.name());
-        assert!(matches!(restore(&mut memory, text.as_bytes()), Err(RestoreError::HasRows)));
+        assert_matches!(restore(&mut memory, text.as_bytes()), Err(RestoreError::HasRows));
     }
 }
 
@@ -148,7 +149,7 @@ fn directory_that_cannot_be_replaced_is_refused_before_reading() {
     std::fs::create_dir(&target).unwrap();
     std::os::unix::fs::symlink(&target, &link).unwrap();
     let error = import(&StoreConfig::new(StorageEngine::Fjall, link), &b"no export"[..]).unwrap_err();
-    assert!(matches!(error, RestoreError::Rename { .. }), "{error}");
+    assert_matches!(error, RestoreError::Rename { .. }, "{error}");
     assert!(target.exists());
 }
 
@@ -176,16 +177,16 @@ fn failed_import_prevents_an_empty_store() {
     for engine in [StorageEngine::Fjall, StorageEngine::Sled] {
         let parent = tempfile::tempdir().unwrap();
         let config = StoreConfig::new(engine, parent.path().join("store"));
-        assert!(matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport)));
+        assert_matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport));
         assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         let error = import(&config, &b"{\"stentor_export\":1}\n"[..]).unwrap_err();
-        assert!(matches!(error, RestoreError::Truncated(1)), "{error}");
+        assert_matches!(error, RestoreError::Truncated(1), "{error}");
         assert_eq!(std::fs::read_dir(parent.path().join("store.importing")).unwrap().count(), 0);
-        assert!(matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport)));
-        assert!(matches!(open_backend(&config), Err(StoreOpenError::UnfinishedRestore(_))));
+        assert_matches!(import(&config, &b"no export\n"[..]), Err(RestoreError::NoExport));
+        assert_matches!(open_backend(&config).err(), Some(StoreOpenError::UnfinishedRestore(_)));
         // An earlier import was killed. Its files do not prevent a new one.
         drop(open_backend(&StoreConfig::new(engine, parent.path().join("store.importing"))).unwrap());
-        assert!(matches!(open_backend(&config), Err(StoreOpenError::UnfinishedRestore(_))));
+        assert_matches!(open_backend(&config).err(), Some(StoreOpenError::UnfinishedRestore(_)));
         let mut memory = MemoryBackend::new();
         fill(&mut memory);
         import(&config, text_of(&memory).as_bytes()).unwrap();

@@ -7,6 +7,7 @@ use crate::engines::{ROSTER, append, is_record, put, record, set, user};
 use crate::members::{SharedStoreFixture, TestLane, entry, romeo, slot};
 use crate::postgres::{PostgresTestServer, SqlClient, until};
 use crate::proxy::{DatabaseFault, DatabaseProxy};
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -98,7 +99,7 @@ fn database_restart_loses_and_duplicates_nothing() {
             server.restart();
             // The restart does not remove any member, and requests succeed.
             let renewed = bench.request(RegistryRequest::Renew(member));
-            assert!(matches!(renewed, RegistryResponse::Leases { .. }), "{renewed:?}");
+            assert_matches!(renewed, RegistryResponse::Leases { .. });
         }
     });
     // A request that nobody was waiting for gets a definite result too, although it may not be sent twice.
@@ -226,14 +227,11 @@ fn a_refused_change_keeps_no_locks() {
     );
     for request in [RegistryRequest::Change(stale), in_use] {
         let reply = bench.request(request);
-        assert!(
-            matches!(reply, RegistryResponse::Stale { .. } | RegistryResponse::NameInUse { .. }),
-            "{reply:?}"
-        );
+        assert_matches!(reply, RegistryResponse::Stale { .. } | RegistryResponse::NameInUse { .. });
         assert_eq!(sql.number(&open), 0, "after {reply:?}");
     }
     let postgres = PostgresStore::open(&config).unwrap();
-    assert!(matches!(postgres.open_standalone(), Err(PostgresOpenError::HasMembers(_))));
+    assert_matches!(postgres.open_standalone().err(), Some(PostgresOpenError::HasMembers(_)));
     assert_eq!(sql.number(&open), 0, "after a server that is no member");
 }
 

@@ -5,6 +5,7 @@ use crate::engines::{EngineFixture, append, user};
 use crate::members::{self, info};
 use crate::migrations::{execute, of_version_1, on_tables};
 use crate::postgres::PostgresTestServer;
+use std::assert_matches;
 use std::sync::Arc;
 use stentor_engine::{
     ClusterMemberInfo, FormatLevel, FormatLevelRange, RegistryRequest, RegistryResponse, RoutingTableChange,
@@ -146,7 +147,7 @@ fn member_without_levels_cannot_join_later_levels() {
     assert_eq!(format.level(), Ok(FormatLevel::V1), "older tables are migrated only this far");
     for level in [FormatLevel::NEWEST, FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
         execute(server, &config, join);
-        assert!(matches!(format.set_level(level), Err(FormatLevelError::Unsupported { .. })));
+        assert_matches!(format.set_level(level), Err(FormatLevelError::Unsupported { .. }));
         execute(server, &config, "DELETE FROM members");
         format.set_level(level).unwrap();
         let refused =

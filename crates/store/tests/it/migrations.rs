@@ -3,6 +3,7 @@
 use crate::engines::{ROSTER, after, append, is_log, is_record, is_tail, put, record, set, user};
 use crate::members::{SharedStoreFixture, entry, info, romeo, slot};
 use crate::postgres::PostgresTestServer;
+use std::assert_matches;
 use stentor_engine::{
     ClusterMember, ClusterMemberId, CommitError, Epoch, Precondition, RegistryRequest, RegistryResponse,
     SlotOwner, StoreQuery, WriteBatch,
@@ -133,11 +134,11 @@ fn members_keep_their_slots_leases_and_lanes() {
     let server = PostgresTestServer::shared();
     let postgres = PostgresStore::open(&of_version_1(server, MEMBERS)).unwrap();
     let taken = postgres.open_standalone().map(|_| ()).unwrap_err();
-    assert!(matches!(&taken, PostgresOpenError::HasMembers(member) if member == "one"), "{taken}");
+    assert_matches!(&taken, PostgresOpenError::HasMembers(member) if member == "one", "{taken}");
     // Version 1 did not store the name of the cluster. The first member that starts sets it.
     postgres.claim("capulet").unwrap();
     let refused = postgres.claim("montague").unwrap_err();
-    assert!(matches!(&refused, PostgresOpenError::OtherCluster(name) if name == "capulet"), "{refused}");
+    assert_matches!(&refused, PostgresOpenError::OtherCluster(name) if name == "capulet", "{refused}");
 
     let one = ClusterMemberId(1);
     let two = ClusterMemberId(2);

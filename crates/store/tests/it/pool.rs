@@ -3,6 +3,7 @@
 use crate::engines::{append, set};
 use crate::members::romeo;
 use crate::postgres::PostgresTestServer;
+use std::assert_matches;
 use stentor_engine::WriteBatch;
 use stentor_store::postgres::{PostgresConfig, PostgresStore};
 use tokio_postgres::NoTls;
@@ -26,8 +27,5 @@ fn batch_without_its_sessions_settings_is_refused() {
         |number| lane.commit(&WriteBatch { number, sets: vec![set(&romeo(), vec![append(number, "x")])] });
     assert_eq!(commit(1), []);
     let refused = commit(2);
-    assert!(
-        matches!(&*refused, [(_, why)] if why.to_string().contains("pool_mode = session")),
-        "{refused:?}"
-    );
+    assert_matches!(&*refused, [(_, why)] if why.to_string().contains("pool_mode = session"));
 }

@@ -2,6 +2,7 @@
 //! acknowledged.
 
 use crate::engines::*;
+use std::assert_matches;
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
@@ -148,7 +149,7 @@ fn damaged_end_of_a_closed_store_is_reported_once() {
         let expected = format!("{} bytes are lost, from byte {end} on", fixture.ends[3] - end);
         for _ in 0..2 {
             let losses = fixture.open().unwrap().reader().repair().unwrap();
-            assert!(matches!(&*losses, [one] if one.contains(&expected)), "{losses:?}");
+            assert_matches!(&*losses, [one] if one.contains(&expected));
         }
     }
 }
@@ -171,7 +172,7 @@ fn new_journal_is_not_compared_with_a_deleted_one() {
     fs::remove_dir_all(fixture.directory.path().join("store/rows")).unwrap();
     commit(&mut *fixture.open().unwrap(), 1);
     let losses = fixture.open().unwrap().reader().repair().unwrap();
-    assert!(matches!(&*losses, [one] if one.contains("the store has started empty")), "{losses:?}");
+    assert_matches!(&*losses, [one] if one.contains("the store has started empty"));
 }
 
 #[test]

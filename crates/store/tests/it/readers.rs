@@ -3,6 +3,7 @@
 use crate::databases::{DatabaseKind, test_each_database};
 use crate::engines::*;
 use crate::postgres::{PostgresTestServer, SqlClient, until};
+use std::assert_matches;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use stentor_engine::{EntityKey, LOG, OPEN_RECORD, Precondition, QueryResult, StoreQuery};
@@ -123,7 +124,7 @@ fn damaged_owner_does_not_fail_the_others(kind: DatabaseKind) {
     engine_fixture.write(&damaged, vec![put(LOG, OPEN_RECORD, "no JSON", Precondition::Any)]);
     requests.insert(5, (damaged, vec![StoreQuery::LogOpen { limit: 9 }]));
     let (mut results, _) = query_batch(&mut engine_fixture, &requests);
-    assert!(matches!(results.remove(5)[..], [QueryResult::Failed(_)]));
+    assert_matches!(results.remove(5)[..], [QueryResult::Failed(_)]);
     assert_eq!(results, expected);
 }
 test_each_database!(damaged_owner_does_not_fail_the_others);

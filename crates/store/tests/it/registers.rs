@@ -6,6 +6,7 @@ use crate::engines::{ROSTER, is_record, put, record, set, user};
 use crate::members::*;
 use crate::mongo;
 use crate::postgres::PostgresTestServer;
+use std::assert_matches;
 use stentor_engine::{
     ClusterMember, ClusterMemberId, CommitError, EntityKey, Epoch, Precondition, RegistryRequest,
     RegistryResponse, RoutingTable, RoutingTableChange, Slot, SlotOwner, WriteBatch, WriteSet,
@@ -357,11 +358,7 @@ fn gaps(fixture: &mut SharedStoreFixture) {
     }
     for number in [0, 1, 2, 5] {
         let refused = lane.backend.commit(&WriteBatch { number, sets: vec![entry(&romeo(), 1, 9)] });
-        assert!(
-            matches!(refused[..], [(_, CommitError::Store(_))]),
-            "{}: {number}: {refused:?}",
-            fixture.name
-        );
+        assert_matches!(refused[..], [(_, CommitError::Store(_))], "{}: {number}: {refused:?}", fixture.name);
         assert_eq!(lane.tail(&romeo()), 3, "{}", fixture.name);
     }
 }

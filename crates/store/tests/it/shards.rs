@@ -7,6 +7,7 @@ use crate::owners::listed;
 use crate::postgres::until;
 use bytes::Bytes;
 use mongodb::bson::doc;
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -211,7 +212,7 @@ fn transaction_too_large_for_the_cache_is_halved() {
     assert_eq!(lane.commit(vec![entry(&user("juliet@example.org"), 1, 1)]), [], "one owner is retried");
     refuse(4);
     let refused = lane.commit(vec![entry(&romeo(), 1, 1)]);
-    assert!(matches!(&refused[..], [(_, CommitError::Store(_))]), "{refused:?}");
+    assert_matches!(&refused[..], [(_, CommitError::Store(_))]);
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), [], "the lane goes on");
 }
 
@@ -230,7 +231,7 @@ fn oversized_value_rejects_only_its_owner() {
         set(&romeo(), vec![long(1, sizes[0]), long(2, sizes[1])]),
         set(&juliet, vec![long(1, VALUE_BYTES_MAX + 1)]),
     ]);
-    assert!(matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == juliet), "{refused:?}");
+    assert_matches!(&refused[..], [(owner, CommitError::Store(_))] if *owner == juliet);
     // Together they are more than one response can carry.
     let expected = (1..).zip(sizes).map(|(id, bytes)| LogRow::new(LogId(id), value(bytes))).collect();
     assert!(lane.backend.reader().query(&romeo(), &[after(0, 9)]) == [QueryResult::Log(expected)]);
@@ -248,8 +249,8 @@ fn lost_commits_are_noticed() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 1)]), []);
     let back = doc! { "q": { "session": { "$exists": true } }, "u": { "$inc": { "n": -1 } }, "multi": true };
     server.router().run(&database.name, doc! { "update": "rows", "updates": [back] });
-    assert!(matches!(lane.commit(vec![entry(&romeo(), 1, 2)])[..], [(_, CommitError::Store(_))]));
-    assert!(matches!(lane.backend.failure(), Some(stentor_store::StoreFailure::WentBack(_))));
+    assert_matches!(lane.commit(vec![entry(&romeo(), 1, 2)])[..], [(_, CommitError::Store(_))]);
+    assert_matches!(lane.backend.failure(), Some(stentor_store::StoreFailure::WentBack(_)));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use crate::members::{TestLane, entry, info, romeo};
 use crate::postgres::{PostgresTestServer, SqlClient, until};
+use std::assert_matches;
 use stentor_engine::{
     ClusterMemberId, CommitError, LogId, QueryResult, RegistryRequest, RegistryResponse, RoutingTableChange,
     Slot, StoreQuery,
@@ -115,7 +116,7 @@ fn complete_standby_continues_the_lane() {
     pair.take_over();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 4)]), []);
     assert_eq!(lane.tail(&romeo()), 4);
-    assert!(matches!(postgres.request(&RegistryRequest::Renew(member)), RegistryResponse::Leases { .. }));
+    assert_matches!(postgres.request(&RegistryRequest::Renew(member)), RegistryResponse::Leases { .. });
 }
 
 /// Joins a member, and gives it all slots.
@@ -156,9 +157,10 @@ fn standby_without_last_commits_stops_the_lane() {
     pair.take_over();
     for lane in &mut lanes {
         let refused = lane.commit(vec![entry(&romeo(), 1, 3)]);
-        assert!(matches!(refused[..], [(_, CommitError::Store(_))]), "{refused:?}");
-        assert!(
-            matches!(lane.backend.failure(), Some(StoreFailure::WentBack(_))),
+        assert_matches!(refused[..], [(_, CommitError::Store(_))]);
+        assert_matches!(
+            lane.backend.failure(),
+            Some(StoreFailure::WentBack(_)),
             "{:?}",
             lane.backend.failure()
         );
@@ -183,11 +185,7 @@ fn standby_that_missed_the_last_open_stops_the_lane() {
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 10)]), []);
     pair.take_over();
     assert_eq!(lane.commit(vec![entry(&romeo(), 1, 11)]).len(), 1);
-    assert!(
-        matches!(lane.backend.failure(), Some(StoreFailure::WentBack(_))),
-        "{:?}",
-        lane.backend.failure()
-    );
+    assert_matches!(lane.backend.failure(), Some(StoreFailure::WentBack(_)), "{:?}", lane.backend.failure());
 }
 
 /// The lane that lost a batch may stay idle. No other lane may write on top of the gap.
@@ -214,8 +212,9 @@ fn loss_in_one_lane_stops_the_others() {
     pair.take_over();
     for [_, first] in &mut servers {
         assert_eq!(first.commit(vec![entry(&romeo(), 1, 3)]).len(), 1);
-        assert!(
-            matches!(first.backend.failure(), Some(StoreFailure::WentBack(_))),
+        assert_matches!(
+            first.backend.failure(),
+            Some(StoreFailure::WentBack(_)),
             "{:?}",
             first.backend.failure()
         );

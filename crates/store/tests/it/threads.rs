@@ -1,6 +1,7 @@
 //! The thread of a lane and the readers. The test lets each commit through separately.
 
 use crate::engines::*;
+use std::assert_matches;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -198,7 +199,7 @@ fn full_queue_reports_when_room_is_free() {
     assert_eq!(taken, SETS_WAITING_MAX as u64 + 1);
     assert_eq!(store.waiting(), (SETS_WAITING_MAX, 0));
     gate_command.send(GateCommand::Commit).unwrap();
-    assert!(matches!(received.recv(), Ok(ListenerCall::Committed(_))));
+    assert_matches!(received.recv(), Ok(ListenerCall::Committed(_)));
     assert_eq!(received.recv(), Ok(ListenerCall::Capacity));
     store.write(0, given_back.1).unwrap();
     assert!(other.try_recv().is_err(), "it was not refused");

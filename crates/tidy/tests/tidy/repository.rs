@@ -58,7 +58,7 @@ pub(crate) fn cargo_tree(arguments: &[&str]) -> String {
 
 /// A package's name without the common prefix.
 pub(crate) fn short(package: &str) -> &str {
-    package.strip_prefix("stentor-").unwrap_or(package)
+    package.trim_prefix("stentor-")
 }
 
 /// A file that is part of the repository.

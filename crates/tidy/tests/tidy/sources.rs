@@ -37,7 +37,7 @@ fn ignored_tests_name_the_tools_they_need() {
     for text in rust_files() {
         for (index, line) in text.content.lines().enumerate() {
             let Some(rest) = line.trim_start().strip_prefix("#[ignore") else { continue };
-            let tools = rest.strip_prefix(" = \"needs ").and_then(|rest| rest.strip_suffix("\"]"));
+            let tools = rest.strip_circumfix(" = \"needs ", "\"]");
             if !tools.is_some_and(|tools| tools.trim_end_matches("; slow").split(", ").all(is_known)) {
                 broken.push(format!("{}:{}: {}", text.path, index + 1, line.trim_start()));
             }

@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 const HEADER: &str = "<?xml version='1.0'?><stream:stream to='a.example' xmlns='jabber:client' \
                       xmlns:stream='http://etherx.jabber.org/streams' xmlns:q='urn:q' version='1.0'>";
@@ -115,7 +116,7 @@ fn restart_discards_the_stream_state() {
     framer.restart();
     assert!(!framer.is_partial());
     let mut input: &[u8] = b"<?xml version='1.0'?><a><p:b/>";
-    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_)))));
+    assert_matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_))));
     assert_eq!(framer.next(&mut input).err(), Some(XmlError::BadNamespacePrefix(29)));
 }
 
@@ -142,8 +143,8 @@ fn limits_change_with_the_next_frame() {
     let mut input: &[u8] = b"<aaaaaaa><bb";
     while framer.next(&mut input).expect("within the limit").is_some() {}
     framer.set_limits(small);
-    assert!(matches!(framer.next(&mut &b"bbbbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
-    assert!(matches!(framer.next(&mut &b" <bbbbb/>"[..]), Ok(Some(XmlFrame::Element(_)))));
+    assert_matches!(framer.next(&mut &b"bbbbbbb/>"[..]), Ok(Some(XmlFrame::Element(_))));
+    assert_matches!(framer.next(&mut &b" <bbbbb/>"[..]), Ok(Some(XmlFrame::Element(_))));
     assert_eq!(framer.next(&mut &b"<bbbbbb/>"[..]).err(), Some(XmlError::Limit(XmlLimitKind::StanzaBytes)));
 }
 
@@ -155,7 +156,7 @@ fn fragments_need_no_header() {
         Ok(Some(XmlFrame::Element(raw))) => assert!(raw.is("open", "urn:d")),
         other => panic!("{other:?}"),
     }
-    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Element(raw))) if raw.is("a", "x")));
+    assert_matches!(framer.next(&mut input), Ok(Some(XmlFrame::Element(raw))) if raw.is("a", "x"));
     assert!(framer.next(&mut &b"</open>"[..]).is_err());
 }
 

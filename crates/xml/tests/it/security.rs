@@ -1,6 +1,7 @@
 //! Hostile bytes on a stream, named by the kind of attack, and their results.
 
 use FramingOutcome::{Accepted, BadPrefix, Malformed, Nested, OverLimit, Restricted};
+use std::assert_matches;
 use std::mem::size_of;
 use stentor_xml::{Element, Framer, XmlError, XmlFrame, XmlLimitKind, XmlLimits};
 
@@ -177,7 +178,7 @@ fn s008_encodings() {
         "<?xml version='1.0\"?>",
     ] {
         let found = read(&mut Framer::new(XmlLimits::CLIENT), declaration.as_bytes());
-        assert!(matches!(found, Malformed | Restricted), "S008: {declaration}: {found:?}");
+        assert_matches!(found, Malformed | Restricted, "S008: {declaration}: {found:?}");
     }
     let endless = format!("<?xml version='1.0'{}", " ".repeat(1000));
     check_start("S008", endless, Malformed);

@@ -27,7 +27,7 @@ fn ipv6_literal(rest: &str) -> Option<String> {
 
 fn name(domain: &str) -> Option<Cow<'_, str>> {
     // RFC 7622 3.2: the final dot is removed first.
-    let stripped = domain.strip_suffix('.').unwrap_or(domain);
+    let stripped = domain.trim_suffix('.');
     // STD3 and the check of hyphens accept the NR-LDH labels and U-labels of RFC 5890. A-labels are decoded, and
     // refused if their content is ASCII.
     let (name, result) = Uts46::new().to_unicode(stripped.as_bytes(), AsciiDenyList::STD3, Hyphens::Check);

@@ -1,5 +1,6 @@
 use super::*;
 use crate::{StanzaCondition, StreamCondition};
+use std::assert_matches;
 use stentor_xml::{ElementBuilder, Framer, XmlFrame, XmlLimits};
 
 const HEADER: &str = "<stream:stream xmlns='jabber:client' xmlns:stream='http://etherx.jabber.org/streams' \
@@ -9,7 +10,7 @@ fn read_in(header: &str, xml: &str, content_ns: &str) -> Result<Stanza, InvalidS
     let mut framer = Framer::new(XmlLimits::CLIENT);
     let text = format!("{header}{xml}");
     let mut input = text.as_bytes();
-    assert!(matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_)))), "{header}");
+    assert_matches!(framer.next(&mut input), Ok(Some(XmlFrame::Header(_))), "{header}");
     match framer.next(&mut input) {
         Ok(Some(XmlFrame::Element(raw))) => Stanza::from_raw(&raw, content_ns),
         other => panic!("{xml}: {other:?}"),
@@ -230,7 +231,5 @@ fn replies() {
 #[test]
 fn unknown_root_element_is_a_stream_error() {
     let invalid = read("<r xmlns='urn:xmpp:sm:3'/>").expect_err("no stanza");
-    assert!(
-        matches!(invalid, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType)
-    );
+    assert_matches!(invalid, InvalidStanzaError::Stream(error) if error.condition == StreamCondition::UnsupportedStanzaType);
 }

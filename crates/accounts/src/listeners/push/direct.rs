@@ -43,7 +43,7 @@ fn find_app<'a>(hosts: &'a Hosts, account: &BareJid, form: &PushDevice) -> Optio
 impl PushRegistration {
     /// True if the registration is with the account's own host. Apps of MongooseIM name `pubsub.` and the host.
     fn is_with_own_host(&self, account: &BareJid) -> bool {
-        self.service.strip_prefix("pubsub.").unwrap_or(&self.service) == account.domain()
+        self.service.trim_prefix("pubsub.") == account.domain()
     }
 
     /// The device, if the registration is with the account's own host.

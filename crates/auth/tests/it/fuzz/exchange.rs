@@ -1,6 +1,7 @@
 //! Body of a fuzz target. The input is used as a client's messages, a stored credential and a certificate. Nothing
 //! may panic, and nobody may log in without the password.
 
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use stentor_auth::{
@@ -57,7 +58,7 @@ fn for_provider(message: &[u8]) {
                     login.account.is_none_or(|jid| jid.local().is_some() && jid.domain() == "example.org")
                 );
             }
-            step => assert!(matches!(step, SaslStep::Challenge(_) | SaslStep::Failure(_)), "{step:?}"),
+            step => assert_matches!(step, SaslStep::Challenge(_) | SaslStep::Failure(_)),
         }
     }
 }
@@ -99,12 +100,9 @@ pub(crate) fn exchange(data: &[u8]) -> usize {
             SaslStep::Verify(_) | SaslStep::CheckWithProvider(_) => return understood + 1,
             SaslStep::Failure(_) => {
                 let again = exchange.on_response(message);
-                assert!(
-                    matches!(
-                        again,
-                        SaslStep::Failure(LoginRefusal::Condition(SaslFailure::MalformedRequest))
-                    ),
-                    "{again:?}"
+                assert_matches!(
+                    again,
+                    SaslStep::Failure(LoginRefusal::Condition(SaslFailure::MalformedRequest))
                 );
                 return understood;
             }

@@ -530,6 +530,7 @@ impl ReliableDelivery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use stentor_engine::OutgoingEffect;
     use stentor_xmpp::{BareJid, MessageType};
 
@@ -551,8 +552,9 @@ mod tests {
         }
         let mut effects = Effects::new();
         delivery.on_retry_timer(at(2 + timeouts::FORWARD_RETRY), &mut effects);
-        assert!(
-            matches!(effects.outgoing(), [OutgoingEffect::Event(_, EntityEvent::Forward(_))]),
+        assert_matches!(
+            effects.outgoing(),
+            [OutgoingEffect::Event(_, EntityEvent::Forward(_))],
             "{effects:?}"
         );
     }

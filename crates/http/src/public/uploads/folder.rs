@@ -327,6 +327,7 @@ fn ignoring(kind: ErrorKind, result: io::Result<()>) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn first_complete_attempt_is_published() {
@@ -343,8 +344,8 @@ mod tests {
         let [older, mut newer] = [1, 2].map(|time| folder.begin(&attempt(time)).expect("a new file"));
         newer.content.write_all(b"n").expect("room");
         folder.finish(&attempt(2), &newer).expect("the first");
-        assert!(matches!(folder.finish(&attempt(1), &older), Err(UploadError::AlreadyExists)));
-        assert!(matches!(folder.begin(&attempt(3)), Err(UploadError::AlreadyExists)));
+        assert_matches!(folder.finish(&attempt(1), &older), Err(UploadError::AlreadyExists));
+        assert_matches!(folder.begin(&attempt(3)), Err(UploadError::AlreadyExists));
         drop((older, newer));
         assert_eq!(fs::read(folder.file_path(&attempt(1).name).expect("a name")).expect("a file"), b"n");
         assert!(entries(&directory.path().join("incoming")).expect("a folder").is_empty());

@@ -1,5 +1,6 @@
 //! Uploads to a fake S3 server that fails on demand.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -164,10 +165,7 @@ fn check_tests_each_permission_and_reports_the_region() {
     assert!(server.state().objects.is_empty());
     for request in ["PUT", "HEAD", "DELETE"] {
         server.fail(request, "403 Forbidden");
-        assert!(
-            matches!(check_bucket(server.bucket.clone()), Err(BucketError::Rejected { .. })),
-            "{request}"
-        );
+        assert_matches!(check_bucket(server.bucket.clone()), Err(BucketError::Rejected { .. }), "{request}");
     }
     server.fail("GET", "301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1");
     let error = check_bucket(server.bucket.clone()).expect_err("another region").to_string();

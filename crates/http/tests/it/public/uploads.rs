@@ -1,5 +1,6 @@
 //! Uploads to a folder, and to a bucket of a real S3 server.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 use std::sync::{Arc, OnceLock};
@@ -239,7 +240,7 @@ fn unusable_bucket_gives_a_clear_error() {
     other_name.name = "other".to_owned();
     for (bucket, code) in [(other_key, "403 Forbidden"), (other_name, "NoSuchBucket")] {
         let error = check_bucket(bucket.clone()).expect_err("it is wrong");
-        assert!(matches!(error, BucketError::Rejected { .. }), "{error}");
+        assert_matches!(error, BucketError::Rejected { .. }, "{error}");
         let text = error.to_string();
         assert!(text.contains(code) && !text.contains("secret"), "{text}");
         let web = on(&UploadLocation::Bucket(bucket), HOUR);
@@ -249,7 +250,7 @@ fn unusable_bucket_gives_a_clear_error() {
     }
     drop(server);
     let error = check_bucket(good.clone()).expect_err("nobody is there");
-    assert!(matches!(error, BucketError::Unavailable { .. }), "{error}");
+    assert_matches!(error, BucketError::Unavailable { .. }, "{error}");
     let web = on(&UploadLocation::Bucket(good), HOUR);
     let (name, path) = slot(1, 5);
     assert_eq!(web.put(&path, b"hello"), "http/1.1 503 service unavailable");

@@ -325,6 +325,7 @@ fn log_encode_error(error: WireError) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use stentor_cluster::limits::LINK_EVENTS_MAX;
     use stentor_cluster::link::LinkSettings;
     use stentor_cluster::wire::EventSource;
@@ -386,7 +387,7 @@ mod tests {
         for (item, expected) in [(one, 1), (other, 2)] {
             let ToClusterMember::Session { owner, session, message, .. } = item else { panic!("{item:?}") };
             assert_eq!((owner, session.serial), (&Some(user()), expected));
-            assert!(matches!(message, ToSession::Outbound { attachment, .. } if *attachment == expected));
+            assert_matches!(message, ToSession::Outbound { attachment, .. } if *attachment == expected);
         }
         assert_eq!(channel.waiting().0, LINK_EVENTS_MAX + 3);
     }

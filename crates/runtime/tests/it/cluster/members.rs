@@ -2,6 +2,7 @@
 
 use super::harness::{EMPTY, InProcessCluster, create, settled, until, users};
 use bytes::Bytes;
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use stentor_cluster::ClusterMembershipEnd;
@@ -179,6 +180,6 @@ async fn member_with_a_duplicate_name_is_refused() {
     let members = cluster.start_members(&["a"]).await;
     let second = cluster.start("a").await.err();
     let expected = ClusterMembershipEndedError(ClusterMembershipEnd::NameInUse { name: "a".into() });
-    assert!(matches!(&second, Some(ClusterJoinError::Ended(error)) if *error == expected), "{second:?}");
+    assert_matches!(&second, Some(ClusterJoinError::Ended(error)) if *error == expected);
     settled(&members.iter().collect::<Vec<_>>()).await;
 }

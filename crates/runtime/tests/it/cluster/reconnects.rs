@@ -4,6 +4,7 @@ use super::ca::ClusterTestCa;
 use super::harness::{EMPTY, InProcessCluster, InProcessClusterMember, create, settled, until, users};
 use super::proxy::LinkProxy;
 use actix::{Actor, Context, Handler};
+use std::assert_matches;
 use std::net::Ipv4Addr;
 use stentor_cluster::GossipKeys;
 use stentor_engine::{CommandReply, EntityCommand, EntityKey};
@@ -89,7 +90,7 @@ async fn sessions_of_unreachable_users_end() {
     proxy.close();
     let [ours, theirs] = clients.as_mut_slice() else { panic!("two") };
     let message = theirs.recv().await.expect("it is there");
-    assert!(matches!(message, SessionMessage::Lost), "{message:?}");
+    assert_matches!(message, SessionMessage::Lost);
     assert!(ours.try_recv().is_err(), "its user is here");
     proxy.open();
     settled(&[&a, &b]).await;

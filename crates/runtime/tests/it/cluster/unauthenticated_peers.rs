@@ -5,6 +5,7 @@ use super::harness::{EMPTY, InProcessCluster, InProcessClusterMember, create, se
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use sha2::{Digest, Sha256};
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use stentor_cluster::wire::{LinkHello, ReceivedCounts};
@@ -116,11 +117,11 @@ async fn member_accepts_only_its_own_certificate() {
     let mut config = cluster.config("a");
     config.tls = cluster.ca.issue("b");
     let error = cluster.start_with(config).await.err();
-    assert!(matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::OtherName(_)))), "{error:?}");
+    assert_matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::OtherName(_))));
     let mut config = cluster.config("a");
     config.name = "a.b".into();
     let error = cluster.start_with(config).await.err();
-    assert!(matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::Name(_)))), "{error:?}");
+    assert_matches!(error, Some(ClusterJoinError::Tls(ClusterTlsError::Name(_))));
 
     let a = cluster.start("a").await.expect("it joins");
     assert!(a.handle.set_tls(cluster.ca.issue("b")).is_err());

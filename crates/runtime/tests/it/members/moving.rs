@@ -3,6 +3,7 @@
 use super::client::SocketlessClient;
 use super::pair::{A, ARBITERS, B, ClusterMemberPair, PairedClusterMember, change, pair};
 use bytes::Bytes;
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use stentor_cluster::wire::EventSource;
@@ -52,7 +53,7 @@ async fn pending_request_follows_a_moved_slot() {
     for member in [&mut pair.a, &mut pair.b] {
         for _ in 0..ARBITERS {
             let report = member.reports.recv().await;
-            assert!(matches!(report, Some(ArbiterReport::HandedOver { version: 4, .. })), "{report:?}");
+            assert_matches!(report, Some(ArbiterReport::HandedOver { version: 4, .. }));
         }
     }
     pair.b.runtime.shared().on_gathered(&Arc::from([slot]), false);

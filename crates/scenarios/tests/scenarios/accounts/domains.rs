@@ -1,5 +1,6 @@
 //! Stored domains: what a closed one refuses, the erasure of its accounts, and tenants.
 
+use std::assert_matches;
 use stentor_engine::{Collection, CommandReply};
 use stentor_entity_core::{DomainState, RemovalStep, erasure};
 use stentor_scenarios::Scenario;
@@ -83,10 +84,7 @@ fn offline_messages_bounce_once() {
     assert_eq!(scenario.command("away@t.example", erasure::erase_all_command()), CommandReply::Exists);
     scenario.reaches("far.example");
     let sent = scenario.sent_to_remote();
-    assert!(
-        matches!(&sent[..], [error] if error.contains("id='far'") && error.contains("<gone")),
-        "{sent:?}"
-    );
+    assert_matches!(&sent[..], [error] if error.contains("id='far'") && error.contains("<gone"));
     for _ in 0..3 {
         scenario.reloads("away@t.example");
         scenario.command("away@t.example", erasure::erase_all_command());
@@ -123,7 +121,7 @@ fn closed_domain_returns_errors_to_other_servers() {
     scenario.arrives("<message from='romeo@far.example/z' to='anna@t.example' type='chat' id='1'><body>far</body></message>");
     scenario.reaches("far.example");
     let sent = scenario.sent_to_remote();
-    assert!(matches!(&sent[..], [error] if error.contains("<recipient-unavailable")), "{sent:?}");
+    assert_matches!(&sent[..], [error] if error.contains("<recipient-unavailable"));
 }
 
 /// Another member may already know that the domain is open.

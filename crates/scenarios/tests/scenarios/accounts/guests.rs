@@ -1,5 +1,6 @@
 //! XEP-0175: clients without an account, on a host that allows guests.
 
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::CreateReset;
@@ -91,7 +92,7 @@ fn message_that_a_guest_missed_bounces_once_after_a_crash() {
     scenario.connects(GUEST);
     scenario.sends(A, &format!("<message to='{BARE}' type='chat' id='1'><body>hello</body></message>"));
     let messages = messages_after_crash(&mut scenario);
-    assert!(matches!(&messages[..], [error] if error.contains("<service-unavailable")), "{messages:?}");
+    assert_matches!(&messages[..], [error] if error.contains("<service-unavailable"));
 }
 
 #[test]
@@ -109,5 +110,5 @@ fn guest_gets_no_password() {
     assert_eq!(scenario.command(BARE, set_password), CommandReply::NotFound);
     let reset = CreateReset { token: "token".into(), ends: u64::MAX }.to_iq();
     let reply = scenario.command(BARE, EntityCommand::Request(reset));
-    assert!(matches!(&reply, CommandReply::Response(response) if response.is_error()), "{reply:?}");
+    assert_matches!(&reply, CommandReply::Response(response) if response.is_error());
 }

@@ -1,6 +1,7 @@
 //! XEP-0379: a person with the token of an invitation becomes a contact at once.
 
 use super::removed_names::grants;
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_scenarios::Scenario;
 use stentor_xml::ElementBuilder;
@@ -26,10 +27,10 @@ fn invited_person_becomes_a_contact_both_ways() {
     let ends = (scenario.now.unix + 1_000_000).to_string();
     let token = ElementBuilder::new("expect", "urn:xmpp:pars:0").attr("token", "t1").attr("ends", ends);
     expect.push(&token.build());
-    assert!(matches!(
+    assert_matches!(
         scenario.command("juliet@a.example", EntityCommand::Request(expect)),
         CommandReply::Response(_)
-    ));
+    );
     scenario.restarts();
     scenario.come_online(&[JULIET, ROMEO]);
     assert!(

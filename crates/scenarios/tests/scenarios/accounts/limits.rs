@@ -1,6 +1,7 @@
 //! Account limits that reject no request. The user gets a notice, or else the operator gets a warning.
 
 use crate::listeners::push::ENABLE;
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::account_model::collection::MEMBERSHIPS;
 use stentor_scenarios::Scenario;
@@ -72,10 +73,7 @@ fn devices_without_a_token_are_forgotten_first() {
     assert!(scenario.limits_reached.is_empty());
     scenario.closes(A);
     logs_in(&mut scenario, "later", true);
-    assert!(
-        matches!(&*scenario.limits_reached, [text] if text.contains("app0")),
-        "nobody is there for a notice"
-    );
+    assert_matches!(&*scenario.limits_reached, [text] if text.contains("app0"), "nobody is there for a notice");
 }
 
 #[test]

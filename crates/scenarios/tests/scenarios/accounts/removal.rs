@@ -1,5 +1,6 @@
 //! The removal of an account loses no message.
 
+use std::assert_matches;
 use stentor_engine::{Collection, CommandReply, EntityCommand};
 use stentor_entity_core::DomainState;
 use stentor_entity_core::account_model::SUSPENDED;
@@ -108,7 +109,7 @@ fn outbox_of_a_removed_account_is_still_sent() {
     scenario.loses_forwards = false;
     scenario.advance_time(20);
     let got = messages(&mut scenario, B);
-    assert!(matches!(&got[..], [one] if one.contains("id='goodbye'")), "{got:?}");
+    assert_matches!(&got[..], [one] if one.contains("id='goodbye'"));
     assert_eq!(
         scenario.rows("alice@a.example"),
         0,

@@ -1,5 +1,6 @@
 //! RFC 6121 2: rosters.
 
+use std::assert_matches;
 use stentor_engine::EntityCommand;
 use stentor_entity_core::UserLimits;
 use stentor_scenarios::{Scenario, error, error_with_text, matches};
@@ -121,7 +122,7 @@ fn invalid_roster_set_is_rejected() {
             "not-acceptable" => error_with_text(head, kind, condition, " "),
             _ => error(head, kind, condition),
         };
-        assert!(matches!(&*got, [got] if matches(got, &expected)), "RFC 6121 2.3.3: {row}: {got:?}");
+        assert_matches!(&*got, [got] if matches(got, &expected), "RFC 6121 2.3.3: {row}: {got:?}");
         scenario.assert_received(Y, &[]);
     }
     let (get, empty) = roster("", VERSION, "");

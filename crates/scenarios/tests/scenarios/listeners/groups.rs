@@ -7,6 +7,7 @@ mod older_apps;
 pub(super) mod restricted;
 
 use crate::pep::personal_nodes::{comes_online_with_interests, events, publish};
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, EntityKey};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::groups::{
@@ -43,7 +44,7 @@ fn submits_edit(
 
 #[track_caller]
 pub(super) fn edits(scenario: &mut Scenario, id: &str, edit: GroupEdit) {
-    assert!(matches!(submits_edit(scenario, id, false, edit), GroupChangeOutcome::Stored(_)));
+    assert_matches!(submits_edit(scenario, id, false, edit), GroupChangeOutcome::Stored(_));
 }
 
 pub(super) fn put(id: &str, has_room: bool, members: Vec<NewGroupMember>) -> GroupEdit {

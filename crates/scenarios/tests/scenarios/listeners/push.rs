@@ -1,5 +1,6 @@
 //! XEP-0357: the events that wake a sleeping client, their number, and the content of the notification.
 
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_scenarios::Scenario;
 use stentor_xmpp::{IqType, Stanza};
@@ -94,7 +95,7 @@ fn thousand_stanzas_wake_a_sleeping_client_once() {
     assert!(!notification.contains("romeo") && !notification.contains("Wherefore"), "{notification}");
     // A call is announced at once, every time.
     says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
-    assert!(matches!(&*pushes(&mut scenario, DONE), [call] if call.contains("Incoming call")));
+    assert_matches!(&*pushes(&mut scenario, DONE), [call] if call.contains("Incoming call"));
     // The client returns and goes to sleep again.
     scenario.resumes(PHONE, 0);
     scenario.loses_connection(PHONE);
@@ -180,7 +181,7 @@ fn notification_is_retried_until_the_service_accepts() {
     says(&mut scenario, "call", "<propose xmlns='urn:xmpp:jingle-message:0' id='a'/>");
     assert_eq!(pushes(&mut scenario, &refusal("wait", "recipient-unavailable")).len(), 1);
     scenario.advance_time(30);
-    assert!(matches!(&*scenario.take(SERVICE), [late] if late.contains("New message")), "it does not ring");
+    assert_matches!(&*scenario.take(SERVICE), [late] if late.contains("New message"), "it does not ring");
     scenario.advance_time(120);
     assert_eq!(scenario.take(SERVICE).len(), 1, "there was no answer");
     scenario.restarts();

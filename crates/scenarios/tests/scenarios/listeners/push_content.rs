@@ -3,6 +3,7 @@
 use super::push_apps::{
     BOB, PHONE, ROOM, new_scenario, registers, responds_to_calls, says, subscribe, writes,
 };
+use std::assert_matches;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::push::{PushRequest, PushVerdict};
 use stentor_scenarios::Scenario;
@@ -134,11 +135,11 @@ fn voip_token_gets_only_calls_that_ring() {
     calls(&mut scenario, "first");
     let call = PushRequest::from_stanza(&scenario.calls[0]).unwrap().notification;
     assert_eq!((call.call_id.as_deref(), call.call_media.as_deref()), (Some("first"), Some("video")));
-    assert!(matches!(&*requests(&mut scenario), [call] if call.starts_with("voip call")));
+    assert_matches!(&*requests(&mut scenario), [call] if call.starts_with("voip call"));
 
     calls(&mut scenario, "second");
     responds_to_calls(&mut scenario, PushVerdict::Later(0));
     scenario.advance_time(46);
     let late = requests(&mut scenario);
-    assert!(matches!(&*late, [missed] if missed.starts_with("alert message")), "{late:?}");
+    assert_matches!(&*late, [missed] if missed.starts_with("alert message"));
 }

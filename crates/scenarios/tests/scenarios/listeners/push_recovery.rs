@@ -2,6 +2,7 @@
 
 use super::push::{self, DESKTOP, DONE, PHONE, ROMEO, SERVICE, pushes};
 use super::sleeping;
+use std::assert_matches;
 use stentor_engine::EntityCommand;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_scenarios::Scenario;
@@ -57,7 +58,7 @@ fn unacknowledged_chat_wakes_the_phone_after_a_fault() {
         push::says(&mut scenario, "1", "<body>Where are you?</body>");
         fault(&mut scenario);
         let got = pushes_after_a_while(&mut scenario);
-        assert!(matches!(&*got, [push] if push.contains("New message")), "{name}: {got:?}");
+        assert_matches!(&*got, [push] if push.contains("New message"), "{name}: {got:?}");
         assert_eq!(scenario.records(JULIET, SUSPENDED), 0, "{name}");
     }
 }
@@ -87,7 +88,7 @@ fn unacknowledged_room_message_wakes_the_phone_after_a_fault() {
         scenario.command(JULIET, EntityCommand::Flush);
         let got = pushes_after_a_while(&mut scenario);
         let is_expected = |push: &String| push.contains("New message") == (name != "crash");
-        assert!(matches!(&*got, [push] if is_expected(push)), "{name}: {got:?}");
+        assert_matches!(&*got, [push] if is_expected(push), "{name}: {got:?}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! A phone with push sleeps for days, and is woken for the messages of its rooms.
 
 use super::push::{DESKTOP, DONE, ENABLE, PHONE, ROMEO, SERVICE, pushes};
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
@@ -235,10 +236,7 @@ fn busy_room_presence_does_not_fill_queue() {
     scenario.take(PHONE);
     let got = resumes(&mut scenario, count + 3);
     assert!(got.len() < 12, "{got:?}");
-    assert!(
-        matches!(&*got, [.., last, said] if last.contains(">999<") && said.contains(">dinner<")),
-        "{got:?}"
-    );
+    assert_matches!(&*got, [.., last, said] if last.contains(">999<") && said.contains(">dinner<"));
 }
 
 #[test]

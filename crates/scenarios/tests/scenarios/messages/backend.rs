@@ -1,5 +1,6 @@
 //! The shop's account has no client. A backend gets its messages, and writes in its name.
 
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::ReadChat;
@@ -33,7 +34,7 @@ fn backend_writes(scenario: &mut Scenario, to: &str) {
     let stanza = format!("<message type='chat' id='answer' to='{to}'><body>Thank you</body></message>");
     let reply =
         scenario.command(SHOP, StanzaSubmission { stanza, receipt: None, expired: Vec::new() }.command());
-    assert!(matches!(&reply, CommandReply::Response(response) if !response.is_error()), "{reply:?}");
+    assert_matches!(&reply, CommandReply::Response(response) if !response.is_error());
 }
 
 /// Returns the messages that a client of the shop gets.

@@ -1,5 +1,6 @@
 //! Messages from and to users of other servers.
 
+use std::assert_matches;
 use stentor_engine::PeerEvent;
 use stentor_entity_core::{ComponentConfig, ComponentPrivileges, FederationConfig};
 use stentor_scenarios::Scenario;
@@ -15,7 +16,7 @@ fn message_stays_until_the_other_server_confirms() {
     assert_eq!(scenario.log(ALICE).len(), 1);
     let link = scenario.reaches(THERE);
     let sent = scenario.sent_unacknowledged();
-    assert!(matches!(sent.as_slice(), [one] if one.contains("<body>Hi</body>")), "{sent:?}");
+    assert_matches!(sent.as_slice(), [one] if one.contains("<body>Hi</body>"), "{sent:?}");
     assert_eq!(scenario.log(ALICE).len(), 1);
     // Without this confirmation, a restart would send the message again.
     scenario.peer_event(THERE, PeerEvent::Handled(link, 1));

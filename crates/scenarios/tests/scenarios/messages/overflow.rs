@@ -1,5 +1,6 @@
 //! An account that stays offline until its inbox is full.
 
+use std::assert_matches;
 use stentor_scenarios::Scenario;
 
 const JULIET: &str = "juliet@a.example/phone";
@@ -46,7 +47,7 @@ fn text_messages_evict_read_markers() {
         }
         assert!(!is_accepted(&mut scenario, ROMEO, "marker", MARKER));
         let (waiting, notices) = waiting(&mut scenario);
-        assert!(matches!(&*notices, [notice] if notice.contains("read markers")), "{notices:?}");
+        assert_matches!(&*notices, [notice] if notice.contains("read markers"));
         assert!(
             waiting.len() == OFFLINE_MESSAGES_MAX && waiting.iter().all(|message| message.contains("<body>"))
         );
@@ -113,7 +114,7 @@ fn persons_message_evicts_the_oldest_notice_of_a_room_but_no_mention() {
             waiting.len() == 4 && waiting.iter().zip(expected).all(|(message, part)| message.contains(part)),
             "{waiting:#?}"
         );
-        assert!(matches!(&*notices, [notice] if notice.contains("Check your rooms")), "{notices:?}");
+        assert_matches!(&*notices, [notice] if notice.contains("Check your rooms"));
     }
 }
 
@@ -139,7 +140,7 @@ fn evictions_cause_one_notice_for_each_absence_and_a_log_line() {
     assert!(scenario.limits_reached.concat().contains("The offline storage is full"));
     let (messages, notices) = waiting(&mut scenario);
     assert_eq!(messages.len(), OFFLINE_MESSAGES_MAX);
-    assert!(matches!(&*notices, [notice] if notice.contains("your message archive")), "{notices:?}");
+    assert_matches!(&*notices, [notice] if notice.contains("your message archive"));
 
     scenario.closes(JULIET);
     scenario.clear();

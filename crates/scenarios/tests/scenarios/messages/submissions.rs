@@ -1,5 +1,6 @@
 //! Stanzas that a backend submits with an idempotency key.
 
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::submission::StanzaSubmission;
 use stentor_scenarios::Scenario;
@@ -17,15 +18,15 @@ fn concurrent_duplicate_submission_writes_nothing() {
         let receipt = Some((key.to_owned(), "digest".to_owned()));
         scenario.command(A, StanzaSubmission { stanza, receipt, expired: Vec::new() }.command())
     };
-    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Response(_)));
-    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Exists));
-    assert!(matches!(submit(&mut scenario, "other"), CommandReply::Response(_)));
+    assert_matches!(submit(&mut scenario, "k"), CommandReply::Response(_));
+    assert_matches!(submit(&mut scenario, "k"), CommandReply::Exists);
+    assert_matches!(submit(&mut scenario, "other"), CommandReply::Response(_));
     assert_eq!(scenario.take(B).len(), 2);
 
     // A new account of the same name inherits no receipt.
     assert_eq!(scenario.command(A, EntityCommand::RemoveAccount), CommandReply::Done);
     scenario.account(A);
-    assert!(matches!(submit(&mut scenario, "k"), CommandReply::Response(_)));
+    assert_matches!(submit(&mut scenario, "k"), CommandReply::Response(_));
 }
 
 /// A script sends its messages from the address of the host.

@@ -1,5 +1,6 @@
 //! Errors for senders at other servers survive a crash, whatever refuses the message.
 
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand, EntityEvent, RequestId};
 use stentor_entity_core::{DomainState, HostRules, InboundDispatch, RemovalStep};
 use stentor_scenarios::{Scenario, key};
@@ -43,7 +44,7 @@ fn error_of_a_room_a_service_or_an_unused_address_survives_a_crash() {
         scenario.domain_dies(THERE);
         scenario.crashes();
         let sent = errors(&mut scenario);
-        assert!(matches!(&*sent, [error] if error.contains(condition)), "{to}: {sent:?}");
+        assert_matches!(&*sent, [error] if error.contains(condition), "{to}: {sent:?}");
         assert_eq!(scenario.rows("nobody@a.example") + scenario.rows("nowhere@rooms.a.example"), 0);
     }
 }
@@ -59,7 +60,7 @@ fn error_for_a_banned_sender_survives_a_crash() {
     scenario.domain_dies(THERE);
     scenario.crashes();
     let sent = errors(&mut scenario);
-    assert!(matches!(&*sent, [error] if error.contains("<forbidden ")), "{sent:?}");
+    assert_matches!(&*sent, [error] if error.contains("<forbidden "));
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn error_of_a_node_survives_a_crash() {
         scenario.domain_dies(THERE);
         scenario.crashes();
         let sent = errors(&mut scenario);
-        assert!(matches!(&*sent, [error] if error.contains("<forbidden ")), "{node}: {sent:?}");
+        assert_matches!(&*sent, [error] if error.contains("<forbidden "), "{node}: {sent:?}");
     }
 }
 

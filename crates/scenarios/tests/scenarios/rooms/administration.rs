@@ -1,6 +1,7 @@
 //! XEP-0045 8 and 9: requests of moderators and administrators.
 
 use super::{A, B, C, R, administers, done, join, refused, room, said, says};
+use std::assert_matches;
 
 #[test]
 fn kicked_occupant_leaves_the_room() {
@@ -167,10 +168,7 @@ fn removed_account_leaves_all_member_lists() {
     scenario.advance_time(stentor_scenarios::SENDERS_RETENTION_SECONDS);
     let is_his = |row: &stentor_store::OwnedRow| *row.owner.address == *"bob@b.example";
     let left: Vec<_> = scenario.memory.rows().filter(is_his).map(|row| row.row).collect();
-    assert!(
-        matches!(left.as_slice(), [stentor_store::StoredRow::Tail(_)]),
-        "no more is left of it: {left:?}"
-    );
+    assert_matches!(left.as_slice(), [stentor_store::StoredRow::Tail(_)], "no more is left of it: {left:?}");
     scenario.come_online(&[A]);
     administers(&mut scenario, A, "get", "<item affiliation='member'/>");
     let got = scenario.take(A).concat();

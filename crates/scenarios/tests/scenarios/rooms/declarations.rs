@@ -3,6 +3,7 @@
 use super::subscribers::{between, logs_in, texts};
 use super::{A, C, R, join, says};
 use serde_json::Value;
+use std::assert_matches;
 use stentor_engine::{CommandReply, EntityCommand};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult};
@@ -105,7 +106,7 @@ fn one_declaration_makes_a_private_chat_without_a_notice() {
     logs_in(&mut scenario, C);
     let messages: Vec<String> =
         scenario.take(C).into_iter().filter(|stanza| stanza.starts_with("<message")).collect();
-    assert!(matches!(&messages[..], [only] if only.contains(&format!("from='{R}/Ann'"))), "{messages:?}");
+    assert_matches!(&messages[..], [only] if only.contains(&format!("from='{R}/Ann'")));
     scenario.sends("dave@a.example/x", &join("dave"));
     assert!(scenario.take("dave@a.example/x").concat().contains("<registration-required"));
 }

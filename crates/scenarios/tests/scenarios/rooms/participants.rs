@@ -2,6 +2,7 @@
 
 use super::subscribers::{between, new_scenario, request, subscribed, texts};
 use super::{A, B, C, R, administers, done, refused, said, says};
+use std::assert_matches;
 use stentor_engine::CommandReply;
 use stentor_entity_core::submission::StanzaSubmission;
 use stentor_scenarios::Scenario;
@@ -120,7 +121,7 @@ fn backend_writes_as_a_subscriber() {
     for account in ["bob@b.example", "carol@a.example"] {
         let submission = StanzaSubmission { stanza: says("hi"), receipt: None, expired: Vec::new() };
         let reply = scenario.command(account, submission.command());
-        assert!(matches!(&reply, CommandReply::Response(result) if !result.is_error()), "{reply:?}");
+        assert_matches!(&reply, CommandReply::Response(result) if !result.is_error());
     }
     scenario.assert_received(A, &[&said(A, "bob", "hi")]);
     assert_eq!(texts(&mut scenario, B), "[hi]");

@@ -1,5 +1,6 @@
 //! Clients in rooms of other servers miss nothing when the member of their account dies.
 
+use std::assert_matches;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_scenarios::Scenario;
 
@@ -52,7 +53,7 @@ fn next_owner_sends_the_messages_that_the_session_lacks() {
         }
     });
     let got = takeover(&mut scenario);
-    assert!(matches!(&*got, [two, three] if two.contains(">2<") && three.contains(">3<")), "{got:?}");
+    assert_matches!(&*got, [two, three] if two.contains(">2<") && three.contains(">3<"));
     assert_eq!(takeover(&mut scenario), [""; 0]);
 }
 
@@ -129,6 +130,6 @@ fn last_message_before_a_takeover_arrives_once() {
     });
     scenario.acks(A, 2);
     let got = takeover(&mut scenario);
-    assert!(matches!(&*got, [two] if two.contains(">2<")), "{got:?}");
+    assert_matches!(&*got, [two] if two.contains(">2<"));
     assert_eq!(takeover(&mut scenario), [""; 0]);
 }

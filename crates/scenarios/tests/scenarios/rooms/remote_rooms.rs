@@ -1,5 +1,6 @@
 //! Clients in rooms of other servers (XEP-0410). The server tells them when a room has lost them.
 
+use std::assert_matches;
 use stentor_engine::{PeerConnectionId, PeerDisconnect, PeerEvent};
 use stentor_scenarios::Scenario;
 use stentor_xmpp::StanzaCondition;
@@ -198,7 +199,7 @@ fn logout_leaves_the_room_under_the_assigned_nickname() {
     for (mut scenario, _) in with_assigned_nickname() {
         scenario.closes(A);
         let sent = scenario.sent_to_remote();
-        assert!(matches!(&*sent, [leave] if leave.contains(ASSIGNED_JID)), "{sent:?}");
+        assert_matches!(&*sent, [leave] if leave.contains(ASSIGNED_JID));
     }
 }
 

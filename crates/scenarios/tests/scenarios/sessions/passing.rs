@@ -1,5 +1,6 @@
 //! A chat passes the parked stanzas that it does not depend on. A new login gets all chats in order.
 
+use std::assert_matches;
 use stentor_scenarios::Scenario;
 
 const ANN: &str = "ann@a.example/phone";
@@ -72,9 +73,7 @@ fn chat_waits_for_a_parked_stanza_to_its_recipient() {
     scenario.advance_time(10);
     let from_ann: Vec<_> =
         scenario.take(BOB).into_iter().filter(|xml| xml.contains(&format!("from='{ANN}'"))).collect();
-    assert!(
-        matches!(&from_ann[..], [first, second] if first.starts_with("<presence") && second.contains("One"))
-    );
+    assert_matches!(&from_ann[..], [first, second] if first.starts_with("<presence") && second.contains("One"));
 }
 
 #[test]

@@ -84,7 +84,7 @@ fn count_line(kind: &str, count: u64) -> String {
         "subjects of rooms" => "subject of a room",
         "subscribers of rooms" => "subscriber of a room",
         "subscriptions to nodes" => "subscription to a node",
-        _ => kind.strip_suffix('s').unwrap_or(kind),
+        _ => kind.trim_suffix('s'),
     };
     format!("{count:>9}  {}", for_people(noun))
 }

@@ -1,5 +1,6 @@
 //! Authorization of API calls. The tests loop over the table of operations, so they cover each new one.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
@@ -54,7 +55,7 @@ fn every_route_needs_a_valid_token() {
         let call = |token: &str| api.call_with_token(token, entry.metadata.name, &input(entry, false)).0;
         assert_eq!(call(""), 401, "{}", entry.metadata.name);
         // After many wrong tokens, the address has to wait.
-        assert!(matches!(call(&wrong), 401 | 429), "{}", entry.metadata.name);
+        assert_matches!(call(&wrong), 401 | 429, "{}", entry.metadata.name);
     }
     let get =
         |path: &str| api.send_raw(&format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"));

@@ -1,6 +1,7 @@
 //! A backend sends messages, posts and items.
 
 use serde_json::{Value, json};
+use std::assert_matches;
 
 use super::{ApiFixture, JULIET, ROMEO, ROOM, request};
 
@@ -80,19 +81,13 @@ fn accepted_request_survives_a_kill_and_retry_is_idempotent() {
     let history = romeo.read_until("<subject");
     let posts: Vec<_> =
         history.split("<message ").filter(|message| message.contains(&format!("{ROOM}/Bot"))).collect();
-    assert!(
-        matches!(posts[..], [post] if post.contains("once &lt;&amp;") && post.contains(&first[1])),
-        "{history}"
-    );
+    assert_matches!(posts[..], [post] if post.contains("once &lt;&amp;") && post.contains(&first[1]), "{history}");
     romeo.send(&pubsub("get", "<items node='news'/>"));
     let items = romeo.read_until("</items>");
     assert_eq!((items.matches("<title>once").count(), items.contains(&first[2])), (1, true), "{items}");
     for account in [JULIET, ROMEO] {
         let archive = api.call("archive.export", json!({ "jid": account }));
-        assert!(
-            matches!(&archive["entries"].as_array().unwrap()[..], [one] if one["text"] == "once <&>"),
-            "{archive}"
-        );
+        assert_matches!(&archive["entries"].as_array().unwrap()[..], [one] if one["text"] == "once <&>", "{archive}");
     }
     drop(romeo);
     api.stop();

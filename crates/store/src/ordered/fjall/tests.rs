@@ -4,6 +4,7 @@ use super::*;
 use crate::ordered::layout::{self, RowKeys, RowLocation};
 use crate::ordered::{OrderedBackend, heads};
 use crate::{RowOwner, StoreBackend, StoreReader};
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -223,7 +224,7 @@ fn damaged_block_loses_only_its_own_rows() {
     let store = open(folder.path());
     assert_eq!(["a", "b", "c"].map(|name| ids(&store, name).len()), [5; 3]);
     let losses = store.repair().unwrap();
-    assert!(matches!(&*losses, [one] if one.contains("from b@example.org to b@example.org")), "{losses:?}");
+    assert_matches!(&*losses, [one] if one.contains("from b@example.org to b@example.org"));
     assert!(fs::read(folder.path().join("damaged/1-0")).unwrap() == damaged);
     fs::remove_dir_all(folder.path().join("damaged")).unwrap();
     assert_eq!(store.repair().unwrap(), [""; 0]);

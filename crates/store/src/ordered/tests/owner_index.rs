@@ -8,6 +8,7 @@ use crate::backend::{StoreBackend, StoreError, StoreReader};
 use crate::limits::MIGRATED_OWNERS_MAX;
 use crate::owner_index::{OwnerList, PreloadReason};
 use crate::row::{OwnedRow, RowOwner, StoredRow};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -123,10 +124,7 @@ fn ordinary_message_writes_no_index_entry() {
     let query_result = store
         .reader()
         .query(&user("u0@a.org"), &[StoreQuery::Record { collection: COLLECTION, key: "r".into() }]);
-    assert!(
-        matches!(&*query_result, [QueryResult::Record(Some(record))] if record.version == 2),
-        "{query_result:?}"
-    );
+    assert_matches!(&*query_result, [QueryResult::Record(Some(record))] if record.version == 2);
 }
 
 #[test]

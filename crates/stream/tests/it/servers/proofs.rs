@@ -1,5 +1,6 @@
 //! Every way to prove a domain, under every rule.
 
+use std::assert_matches;
 use stentor_stream::server::{DialbackVerdict, InitiatingAction, PeerRejection, PeerRule, StreamPurpose};
 use stentor_xml::XmlLimits;
 
@@ -44,7 +45,7 @@ fn unproved_domains_are_refused() {
         other => panic!("{other:?}"),
     };
     let forged = peer_rejection(run_pair(PeerRule::Either, None, StreamPurpose::Stanzas, true));
-    assert!(matches!(forged, PeerRejection::AuthenticationFailed(_)), "{forged}");
+    assert_matches!(forged, PeerRejection::AuthenticationFailed(_), "{forged}");
     let uncertified =
         peer_rejection(run_pair(PeerRule::Certificate, None, StreamPurpose::Stanzas, false)).to_string();
     assert!(uncertified.contains("the certificate is for another domain"), "{uncertified}");

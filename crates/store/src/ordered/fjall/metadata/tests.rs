@@ -4,6 +4,7 @@ use super::*;
 use crate::directory::StoreDirectory;
 use crate::ordered::fjall::{FjallTable, cleanup};
 use crate::ordered::{OrderedTable, RowChanges, TableView, salvage};
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 const CURRENT: &str = "rows/keyspaces/1/current";
@@ -143,7 +144,7 @@ fn assert_repaired(files: &StoreFiles, path: &str, case: &str) {
     assert_rows(&table, case);
     assert!(table.view().get(b"later").unwrap().is_some(), "{case}");
     let notes = table.repair().unwrap();
-    assert!(matches!(&*notes, [one] if one.contains("no row is lost")), "{case}: {notes:?}");
+    assert_matches!(&*notes, [one] if one.contains("no row is lost"), "{case}: {notes:?}");
     let kept = read_files(&store.path().join("damaged"));
     let name = Path::new(path).file_name().unwrap().display();
     assert_eq!(kept.get(Path::new(&format!("1-{name}"))), files.get(Path::new(path)), "{case}");
