@@ -3,6 +3,7 @@
   <groupId>stentor</groupId>
   <artifactId>smack-client</artifactId>
   <version>1</version>
+  <!-- Later versions of Smack are prereleases. -->
   <dependencies>
     <dependency>
       <groupId>org.igniterealtime.smack</groupId>
@@ -20,4 +21,33 @@
       <version>4.4.8</version>
     </dependency>
   </dependencies>
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.11.0</version>
+      </plugin>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion>
+                  <version>25</version>
+                </requireJavaVersion>
+                <requireMavenVersion>
+                  <version>3.10</version>
+                </requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+    </plugins>
+  </build>
 </project>
