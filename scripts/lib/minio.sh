@@ -3,20 +3,14 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/lib/need.sh
+. scripts/lib/conda.sh
 
 readonly version=2025.01.20
 readonly folder=${CARGO_TARGET_DIR:-$PWD/target}/minio-$version
 readonly minio=$folder/new/bin/minio
 
 need_minio() {
-    [ ! -x "$minio" ] || return 0
-    may_install MinIO
-    local conda
-    conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-        give_up "the S3 server MinIO is missing, and so is micromamba, which could install it"
-    say "installing MinIO $version" >&2
-    "$conda" create --yes --quiet --prefix "$folder/new" --override-channels --channel conda-forge \
-        "minio-server=$version" >/dev/null || give_up "MinIO cannot be installed from conda-forge"
+    [ -x "$minio" ] || conda_create "$folder/new" "minio-server=$version"
 }
 
 # put PATH [BODY]

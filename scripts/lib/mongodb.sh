@@ -30,32 +30,15 @@ done
 [ $# -lt 2 ] || dir=$(realpath -m "$2")
 cd "$(dirname "$0")/../.."
 source scripts/lib/need.sh
+source scripts/lib/toolchains.sh
 
-readonly VERSION=8.0.23 PYMONGO_VERSION=4.20.3 RESOLVER=libnss_wrapper.so
+# The oldest series that docs/stores.md allows, so that the tests notice if the engine needs a newer one.
+readonly VERSION=8.0.23 PYMONGO_VERSION=4.21.0 RESOLVER=libnss_wrapper.so
 readonly FOLDER=${CARGO_TARGET_DIR:-$PWD/target}/mongodb-$VERSION
 
 install_servers() {
-    local conda
-    may_install MongoDB
-    conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-        give_up "MongoDB is missing, and so is micromamba, which could install it"
-    say "installing MongoDB $VERSION"
-    rm -rf "$FOLDER/servers"
-    "$conda" create --yes --quiet --prefix "$FOLDER/servers" --override-channels --channel conda-forge \
-        "mongodb=$VERSION" >/dev/null || give_up "MongoDB cannot be installed from conda-forge"
+    conda_create "$FOLDER/servers" "mongodb=$VERSION"
     touch "$FOLDER/servers/installed"
-}
-
-# The package has no shell, so commands go through Python.
-install_client() {
-    may_install pymongo
-    need_program python3 python3
-    say "installing pymongo $PYMONGO_VERSION"
-    # Debian keeps a part of the module in a package of its own.
-    python3 -m venv --clear "$FOLDER/python" >/dev/null 2>&1 ||
-        { need_program python3-venv python3-venv && python3 -m venv --clear "$FOLDER/python"; }
-    "$FOLDER/python/bin/python" -m pip install --quiet --disable-pip-version-check "pymongo==$PYMONGO_VERSION"
-    touch "$FOLDER/python/installed"
 }
 
 # Tests that run at the same time wait for one installation.
@@ -67,7 +50,8 @@ need_programs() {
             [ -e "$FOLDER/servers/installed" ] || install_servers
             bin=$FOLDER/servers/bin/
         fi
-        [ -e "$FOLDER/python/installed" ] || install_client
+        # The package has no shell, so commands go through Python.
+        need_venv "$FOLDER/python" "pymongo==$PYMONGO_VERSION"
     } 9>"$FOLDER/lock" >&2
     [ "${STENTOR_LINKS-}" != 1 ] || need_link_programs >&2
 }

@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # The parts that the trials `push`, `messenger`, `desk` and `integrate` share. To be sourced after need.sh.
 
+source scripts/lib/toolchains.sh
+
 readonly TARGET=${CARGO_TARGET_DIR:-$PWD/target}
 # shellcheck disable=SC2034 # The trials use it.
 readonly TOOLS=$TARGET/push
@@ -10,7 +12,7 @@ export STENTOR_PROGRAM
 
 # need_packages SOURCE FOLDER: copies the files that git knows in SOURCE to FOLDER, and installs their npm packages there.
 need_packages() {
-    need_program npm nodejs npm
+    need_node
     mkdir -p "$2"
     (cd "$1" && git -c safe.directory='*' ls-files -z --cached --others --exclude-standard | xargs -0 cp --parents -t "$2")
     ! cmp --silent "$2/package-lock.json" "$2/installed" || return 0

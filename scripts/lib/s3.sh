@@ -5,7 +5,7 @@
 #                     http://ID:SECRET@ADDRESS/BUCKET. Ends it, and removes DIR, once standard input closes
 #   s3.sh install     only installs Garage
 #
-# If there is no Garage, conda-forge's package is installed below the target folder. That needs micromamba, mamba or conda.
+# If there is no Garage, conda-forge's package is installed below the target folder.
 set -euo pipefail
 # Garage would keep open whatever the caller left open, also the other end of its own standard input.
 for fd in /proc/$$/fd/*; do
@@ -14,6 +14,7 @@ for fd in /proc/$$/fd/*; do
 done
 cd "$(dirname "$0")/../.."
 . scripts/lib/need.sh
+. scripts/lib/conda.sh
 
 readonly version=2.2.0
 readonly folder=${CARGO_TARGET_DIR:-$PWD/target}/garage-$version
@@ -23,16 +24,11 @@ need_garage() {
     garage=$folder/bin/garage
     [ ! -x "$garage" ] || return 0
     may_install Garage
-    local conda
-    conda=$(command -v micromamba || command -v mamba || command -v conda) ||
-        give_up "the S3 server Garage is missing, and so is micromamba, which could install it"
-    say "installing Garage $version" >&2
     # Tests that run at the same time wait for one installation.
     mkdir -p "$folder"
     (
         flock 9
-        [ -x "$garage" ] || "$conda" create --yes --quiet --prefix "$folder/new" --override-channels \
-            --channel conda-forge "garage=$version" >/dev/null && mkdir -p "$folder/bin" &&
+        [ -x "$garage" ] || conda_create "$folder/new" "garage=$version" && mkdir -p "$folder/bin" &&
             ln -sf ../new/bin/garage "$garage"
     ) 9>"$folder/lock" || give_up "Garage cannot be installed from conda-forge"
 }
