@@ -40,7 +40,7 @@ class Widget:
     x: int
     y: int
     is_enabled: bool
-    children: list["Widget"]
+    children: list[Widget]
 
     @classmethod
     def parse(cls, fields):

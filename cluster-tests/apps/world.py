@@ -16,7 +16,7 @@ QUIET_TIME = 1.5
 class Person:
     jid: str
     name: str
-    devices: list["Device"] = dataclasses.field(default_factory=list)
+    devices: list[Device] = dataclasses.field(default_factory=list)
 
     @property
     def app(self):

@@ -140,8 +140,9 @@ export class App {
   async #shows(read, expected) {
     try {
       await eventually(read, expected);
-    } catch ({ cause }) {
-      throw new Error(`the app of ${this.address}, whose last error was ${this.#problem}: ${cause.message}`);
+    } catch (error) {
+      const message = `the app of ${this.address}, whose last error was ${this.#problem}: ${error.cause.message}`;
+      throw new Error(message, { cause: error });
     }
   }
 }

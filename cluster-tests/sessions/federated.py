@@ -13,7 +13,6 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from differences import FEDERATED_DIFFERENCES
 from linked import LinkedPair
@@ -31,10 +30,8 @@ PEER_CHECKS = 3
 # Its threads last for the whole run, because Stentor ends with the thread that has started it.
 POOL = ThreadPoolExecutor(CONCURRENCY)
 
-Item = TypeVar("Item")
 
-
-def for_each(items: Iterable[Item], work: Callable[[Item], None]) -> None:
+def for_each[Item](items: Iterable[Item], work: Callable[[Item], None]) -> None:
     list(POOL.map(work, items))
 
 

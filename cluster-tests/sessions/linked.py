@@ -217,7 +217,7 @@ class LinkedPair:
         self.name = near
 
     @contextlib.contextmanager
-    def stopping(self) -> Iterator["LinkedPair"]:
+    def stopping(self) -> Iterator[LinkedPair]:
         """Ends both servers at the end of the block."""
         try:
             yield self

@@ -8,7 +8,7 @@ import ssl
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 from xml.etree.ElementTree import Element
 
 from generator import CLIENTS, DISCO, MUC, PUBSUB, Session, Step
@@ -35,7 +35,7 @@ VARYING_ATTRIBUTES = {"stamp", "ver", "subid"}
 VARYING_TEXTS = {"first", "last"}
 
 # The attributes, the text and the children of an element, or the stanzas of a client.
-Tree: TypeAlias = dict[str, "Tree | str"]
+type Tree = dict[str, Tree | str]
 
 
 def add(tree: Tree, label: str, child: Tree) -> None:
@@ -232,7 +232,7 @@ class Play:
         return tree
 
 
-def written(tree: "Tree | str | None") -> str:
+def written(tree: Tree | str | None) -> str:
     """A tree as text for people."""
     if not isinstance(tree, dict):
         return "nothing" if tree is None else tree

@@ -127,7 +127,7 @@ class Client(Stream):
 class ManagedClient(Client):
     """A client with stream management. It resumes the stream of `previous`, if there is one."""
 
-    def __init__(self, server: Any, name: str, previous: "ManagedClient | None" = None) -> None:
+    def __init__(self, server: Any, name: str, previous: ManagedClient | None = None) -> None:
         self.handled: int = previous.handled if previous else 0
         self.stream_id: str | None = previous.stream_id if previous else None
         super().__init__(server, name)

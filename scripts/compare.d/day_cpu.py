@@ -26,12 +26,12 @@ WARM_UP_DAYS = 0.04
 class Player:
     """The clients of one server. They log in and warm up at once, and then wait for `play`."""
 
-    def __init__(self, server: Any, sizes: DaySizes, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, server: Any, sizes: DaySizes, process: subprocess.Popen[str]) -> None:
         self.server, self.sizes, self.process = server, sizes, process
 
     @classmethod
     @contextlib.contextmanager
-    def started(cls, server: Any, sizes: DaySizes, seed: int) -> Iterator["Player"]:
+    def started(cls, server: Any, sizes: DaySizes, seed: int) -> Iterator[Player]:
         command = server.load_command(
             "day", "--clients", sizes.users, "--days", sizes.played_days(), "--day-seconds", sizes.day_seconds,
             "--warm-up-days", WARM_UP_DAYS, "--seed", seed, "--start-on-input", *server.push_options(), *PATIENCE,

@@ -29,7 +29,7 @@ class DaySizes:
             return self.runs
         return float(max(self.runs * self.slice_seconds / self.day_seconds, 1 / (MESH_USERS * WAKE_UPS)))
 
-    def busy(self) -> "DaySizes":
+    def busy(self) -> DaySizes:
         return dataclasses.replace(self, day_seconds=self.day_seconds // BUSY_FACTOR)
 
     def idle_seconds(self) -> float:

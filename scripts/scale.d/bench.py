@@ -52,7 +52,7 @@ def run(*command: object) -> str:
 
 
 @contextlib.contextmanager
-def child(command: list[str], **streams: Any) -> Iterator["subprocess.Popen[str]"]:
+def child(command: list[str], **streams: Any) -> Iterator[subprocess.Popen[str]]:
     """A process that is killed at the end, unless it has ended."""
     with subprocess.Popen(command, text=True, **streams) as process:
         try:
