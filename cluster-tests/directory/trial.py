@@ -62,7 +62,6 @@ def is_listening(port):
 class Client:
     def __init__(self, name, password=PASSWORD):
         tls = ssl.create_default_context(cafile="ldap-ca.crt")
-        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self.socket = tls.wrap_socket(socket.create_connection(("127.0.0.1", 5223), DEADLINE), server_hostname=DOMAIN)
         start = (
             f"<stream:stream to='{DOMAIN}' version='1.0' xmlns='jabber:client' "
@@ -108,7 +107,11 @@ def prepare():
     os.umask(0o077)
     must("ip", "link", "set", "lo", "up")
     request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "1"]
-    must(*request, "-subj", "/CN=Authority", "-keyout", "ca.key", "-out", "ldap-ca.crt")
+    must(
+        *request,
+        *("-subj", "/CN=Authority", "-keyout", "ca.key", "-out", "ldap-ca.crt"),
+        *("-addext", "keyUsage=critical,keyCertSign"),
+    )
     must(
         *request,
         *("-subj", "/CN=server", "-keyout", "server.key", "-out", "server.crt"),
