@@ -8,7 +8,7 @@
 #         --log-opt max-file=5 stentor
 #     docker exec --interactive --tty stentor stentor user create juliet@example.org
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # For `stentor version`: --build-arg STENTOR_COMMIT=$(git rev-parse --short HEAD)
@@ -23,7 +23,7 @@ RUN profile=$STENTOR_PROFILE bash -ec 'source scripts/lib/need.sh; source script
     strip -o /stentor "target/$profile/stentor"; \
     rm -r target'
 
-FROM node:22-bookworm-slim AS chat
+FROM node:26-bookworm-slim AS chat
 COPY scripts/lib/need.sh scripts/lib/chat.sh /
 RUN bash -c 'source /need.sh && source /chat.sh && fetch_chat /chat'
 

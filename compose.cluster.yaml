@@ -52,6 +52,7 @@ services:
 
   # Every user of this machine can reach the database, so it has a password.
   database:
+    # A newer major version cannot open the data of an existing volume.
     image: postgres:17
     environment: { POSTGRES_USER: stentor, POSTGRES_PASSWORD_FILE: /shared/database.password }
     depends_on:

@@ -19,8 +19,9 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    # A program needs the glibc of the system that built it, and the packages must run on Debian 12. npm fetches the chat.
-    container: node:22-bookworm
+    # A program needs the glibc and libstdc++ of the system that built it, and the packages must run on Debian 12.
+    # npm fetches the chat.
+    container: node:26-bookworm
     steps:
       # Versions before 6.0.2 lose the tag's annotation.
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -29,7 +30,7 @@ jobs:
       # The checkout belongs to another user than root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: scripts/release packages
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: packages-${{ matrix.runner }}
           path: target/${{ github.ref_name }}/stentor*
@@ -46,7 +47,7 @@ jobs:
         with:
           persist-credentials: false
       - run: scripts/release image
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: image-${{ matrix.runner }}
           path: target/${{ github.ref_name }}/stentor*
@@ -63,7 +64,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with:
           path: target/${{ github.ref_name }}
           merge-multiple: true
