@@ -17,7 +17,7 @@ const SALT: &[u8] = b"cluster-tests";
 /// Returns a backup with `count` accounts: `load0`, `load1` and so on. Each account is a contact of the others in its
 /// group of `group` accounts.
 pub fn backup(count: u32, group: u32) -> Result<String, String> {
-    backup_of_level(7, count, group)
+    backup_of_level(8, count, group)
 }
 
 /// Returns a backup with `count` accounts in groups of `group` contacts, for a store of this format level.

@@ -3,8 +3,8 @@
 use stentor_cluster_tests::accounts;
 use stentor_testkit::server::{self, TestCluster};
 
-const PREVIOUS: u64 = 6;
-const NEWEST: u64 = 7;
+const PREVIOUS: u64 = 7;
+const NEWEST: u64 = 8;
 const MEMBERS: [&str; 2] = ["a", "b"];
 const UPGRADE_STORE: [&str; 2] = ["store", "upgrade"];
 
@@ -44,7 +44,7 @@ fn old_cluster_is_refused_until_its_members_have_stopped_and_it_is_raised() -> R
     cluster.start(&["a"])?;
     // From here on, the store shows a cluster of 0.1.0 with one member.
     cluster.sql(
-        "UPDATE schema_version SET version = 9; UPDATE members SET info = replace(info, '[6,7]', '[1,3]')",
+        "UPDATE schema_version SET version = 9; UPDATE members SET info = replace(info, '[7,8]', '[1,3]')",
     )?;
     let before = cluster.sql(STATE)?;
 

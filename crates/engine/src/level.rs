@@ -16,9 +16,9 @@ impl FormatLevel {
     /// The level of the last version that predates format levels.
     pub const V1: Self = Self(1);
     /// The level of the previous release. An older store is raised to it before a server runs.
-    pub const PREVIOUS: Self = Self(6);
+    pub const PREVIOUS: Self = Self(7);
     /// The level of a new store, and the one to which an upgrade leads. `CHANGELOG.md` marks what it adds.
-    pub const NEWEST: Self = Self(7);
+    pub const NEWEST: Self = Self(8);
     /// The levels of the stores and backups that this program opens.
     pub const READABLE: FormatLevelRange = FormatLevelRange(Self::V1, Self::NEWEST);
     /// The levels at which this program runs as a server.

@@ -1,14 +1,14 @@
 //! Gives each account the list of the rooms and nodes in which it has written, for its export.
 //!
-//! An account records them by itself. Earlier releases did not, so once none of them can run any more, a job reads
-//! the log of each room and the items of each node. Until it has finished, an export searches them all.
+//! An account records them by itself. Before format level 7 it did not, so a job reads the log of each room and the
+//! items of each node. Until it has finished, an export searches them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};
 use stentor_entity_core::protocol::accounts::RecordAuthorship;
 use stentor_entity_core::registry::RegistryRequest;
@@ -45,7 +45,7 @@ struct AuthorsJob<'a> {
 impl Job for AuthorsJob<'_> {
     async fn run_round(&mut self) -> ControlResult<Duration> {
         let hosts = self.context.configured_hosts();
-        if self.context.administration.level() >= FormatLevel::NEWEST && !hosts.is_subset(&self.searched) {
+        if !hosts.is_subset(&self.searched) {
             if !self.context.are_authors_recorded().await? {
                 self.context.search_authors(hosts.clone()).await?;
             }

@@ -1,7 +1,7 @@
 //! Requests to the account in whose name an invitation was issued, and to the account that it has created.
 
 use crate::RuntimeHandle;
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_entity_core::account_model::invitations::invitation_id;
 use stentor_entity_core::account_model::profile::naming_commands;
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, parse_response};
@@ -27,9 +27,7 @@ impl RuntimeHandle {
     /// Gives a new account the name in its invitation, which is an administrator's. Returns false if that has failed.
     pub async fn name_new_account(&self, account: &BareJid, name: &str) -> bool {
         let mut commands = Vec::from(naming_commands(account, name));
-        if self.level() >= FormatLevel::NEWEST {
-            commands.push(EntityCommand::Request(AssignName { name: Some(name.to_owned()) }.to_iq()));
-        }
+        commands.push(EntityCommand::Request(AssignName { name: Some(name.to_owned()) }.to_iq()));
         for command in commands {
             let reply = self.request(EntityKey::User(account.clone()), command).await;
             if !matches!(reply, Some(CommandReply::Response(response)) if !response.is_error()) {

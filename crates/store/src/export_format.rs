@@ -1,6 +1,6 @@
 //! The format of an export. It is text, and independent of the engine.
 //!
-//! It is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":8}`. The second can be
+//! It is UTF-8, with one JSON object in each line. The first line is `{"stentor_export":9}`. The second can be
 //! `{"secret":…}`, with the server's secret. The rows follow (`record`, `entry`, `tail`), each with its owner.
 //! The last line is `{"end":{"rows":…,"sha256":…}}`, with the hash of all lines before it. A value is text if it is
 //! valid UTF-8, and base64 otherwise. Other kinds of lines are refused, so they need another version in the first line.

@@ -340,7 +340,7 @@ fn driver_collects_notifications_to_an_app_server() {
     let (_, outputs) = Driver::new(FormatLevel::NEWEST, InjectedBugs::default()).perform(
         chat(Alice, Bob),
         Token(1),
-        &Model::new(true),
+        &Model::new(),
     );
     assert!(
         outputs.iter().any(|output| matches!(output, Output::AppServerPush { to: Bob, .. })),

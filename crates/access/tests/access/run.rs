@@ -81,12 +81,7 @@ pub(crate) struct Run {
 
 impl Run {
     pub(crate) fn new(level: FormatLevel, bugs: InjectedBugs) -> Self {
-        Self {
-            level,
-            model: Model::new(level == FormatLevel::NEWEST),
-            driver: Driver::new(level, bugs),
-            actions: Vec::new(),
-        }
+        Self { level, model: Model::new(), driver: Driver::new(level, bugs), actions: Vec::new() }
     }
 
     pub(crate) fn step(&mut self, action: Action) -> Result<(), Failure> {

@@ -7,7 +7,7 @@ use crate::user::{
     IqRequest, IqTarget, bare_presence,
 };
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel, QueryResult};
+use stentor_engine::{EntityKey, QueryResult};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::profile::{
     NAME_RECORD, contact_name_or_username, contact_name_queries, single_line,
@@ -142,9 +142,6 @@ impl AccountNameView<'_> {
     }
 
     fn schedule_update(&mut self) {
-        if self.hosts().level < FormatLevel::NEWEST {
-            return;
-        }
         if !self.is_due && self.recipients().next().is_none() {
             // A later contact begins with the name of that time.
             return self.forget_sent();

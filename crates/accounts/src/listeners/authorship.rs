@@ -1,7 +1,7 @@
 //! The rooms and nodes of this server in which the account has written, so that its export need not search them all.
 //!
-//! The records are written at each format level, since 0.4.0 ignores them, and erases them with the account. The job
-//! `authors` adds those for earlier messages and items. An import and `node.publish` add their own.
+//! The job `authors` adds the records for messages and items from before format level 7. An import and `node.publish`
+//! add their own.
 
 use crate::user::{
     AccountFact, AccountListener, AccountView, HandlerResponse, HandlerResult, IqRequest, IqTarget,

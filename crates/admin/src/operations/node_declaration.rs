@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::EntityKey;
 use stentor_entity_core::node_model::NodeAffiliation;
 use stentor_entity_core::protocol::declarations::UserCreatedPolicy;
 use stentor_entity_core::protocol::node_commands::{NodeDeclaration, NodeDeclared};
@@ -183,9 +183,7 @@ impl Set {
 
 impl Operation for Set {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.set", AdminRole::Administer, OperationEffect::Changes)
-            .level(FormatLevel::NEWEST)
-            .large_input();
+        OperationMetadata::new("node.set", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = DeclaredNode;
 
     fn target(&self) -> OperationTarget {

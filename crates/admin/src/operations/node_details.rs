@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::format_timestamp;
 use stentor_entity_core::node_model::NodeAffiliation;
 use stentor_entity_core::node_model::item::{self, ITEMS};
@@ -97,8 +97,7 @@ pub(super) fn member_table(members: &[NodeMemberState]) -> Vec<String> {
 
 impl Operation for ShowNode {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.show", AdminRole::Administer, OperationEffect::Reads)
-            .level(FormatLevel::NEWEST);
+        OperationMetadata::new("node.show", AdminRole::Administer, OperationEffect::Reads);
     type Output = NodeDetails;
 
     fn target(&self) -> OperationTarget {
@@ -173,8 +172,7 @@ pub struct NodeItem {
 
 impl Operation for Items {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("node.items", AdminRole::Administer, OperationEffect::Discloses)
-            .level(FormatLevel::NEWEST);
+        OperationMetadata::new("node.items", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<NodeItem>;
 
     fn target(&self) -> OperationTarget {

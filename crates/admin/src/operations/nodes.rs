@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use stentor_engine::{CommandReply, EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{CommandReply, EntityCommand, EntityKey};
 use stentor_entity_core::node_model::address::node_address;
 use stentor_entity_core::node_model::options::{NodeOptionValues, collect_options, field_name};
 use stentor_entity_core::node_option_range_warning;
@@ -120,10 +120,6 @@ impl Operation for Delete {
             let delete = verb(ns::PUBSUB_OWNER, "delete", &self.node)?;
             return send_request(context, owner, IqType::Set, delete).await.and(Done::OK);
         }
-        let level = context.administration.level();
-        level
-            .require(FormatLevel::NEWEST, "deleting a node without its owner")
-            .map_err(ControlError::not_configured)?;
         let node = node_entity(context, caller, self.host.as_ref(), &self.node)?;
         send_command(context, &node, DeleteNode {}).await.and(Done::OK)
     }

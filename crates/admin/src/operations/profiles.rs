@@ -5,7 +5,6 @@ use data_encoding::BASE64;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::profile::{AVATAR_DATA_NODE, NICK_NODE};
 use stentor_entity_core::protocol::names::AssignName;
 use stentor_xml::{Element, ElementBuilder};
@@ -200,7 +199,7 @@ impl Operation for Change {
                 .request_as((&self.jid, None), IqType::Set, &item.open("nick", NICK_NODE).text(name).build())
                 .await?;
             let is_by_owner = matches!(caller.identity, CallerIdentity::Owner(_));
-            if !is_by_owner && context.administration.level() >= FormatLevel::NEWEST {
+            if !is_by_owner {
                 context.send_request(&self.jid, AssignName { name: Some(name.clone()) }).await?;
             }
         }

@@ -5,7 +5,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel};
+use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::RouteTarget;
 use stentor_entity_core::protocol::accounts::RecordAuthorship;
 use stentor_entity_core::protocol::is_internal;
@@ -220,12 +220,7 @@ impl Operation for Publish {
         context.send_command(&self.from, EntityCommand::Describe).await?;
         let status = context.permits(&self.from).await?.status;
         status.check_active().map_err(|stopped| ControlError::refused(stopped.to_string()))?;
-        // Below this level, the job that searches all nodes is yet to come.
-        if context.administration.level() >= FormatLevel::NEWEST {
-            context
-                .send_request(&self.from, RecordAuthorship { addresses: vec![key.jid().to_string()] })
-                .await?;
-        }
+        context.send_request(&self.from, RecordAuthorship { addresses: vec![key.jid().to_string()] }).await?;
         request.submit(context, &publication).await
     }
 

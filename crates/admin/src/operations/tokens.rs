@@ -3,7 +3,7 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatLevel, InterfaceVersion};
+use stentor_engine::InterfaceVersion;
 
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
@@ -81,17 +81,11 @@ impl Operation for Create {
                 "a token must expire after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
-        if let Some(name) = &self.written_for {
-            if InterfaceVersion::from_name(name).is_none() {
-                let allowed = InterfaceVersion::allowed_names();
-                return Err(ControlError::bad_request(format!(
-                    "written_for is {name:.64?}; allowed: {allowed}"
-                )));
-            }
-            let level = context.administration.level();
-            level
-                .require(FormatLevel::NEWEST, "a token's written_for")
-                .map_err(ControlError::not_configured)?;
+        if let Some(name) = &self.written_for
+            && InterfaceVersion::from_name(name).is_none()
+        {
+            let allowed = InterfaceVersion::allowed_names();
+            return Err(ControlError::bad_request(format!("written_for is {name:.64?}; allowed: {allowed}")));
         }
         let domain = limit(context, caller, self.domain)?;
         let (mut token, text) = ApiToken::new(self.name, self.role, domain, &context.hosts().domains)?;

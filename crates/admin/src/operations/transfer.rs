@@ -212,10 +212,7 @@ impl Operation for Import {
         }
         let request = self.written.map_or_else(|| Some(request(&batch)), stored::request_from_json);
         let request = request.ok_or_else(|| ControlError::bad_request("the batch is not valid JSON"))?;
-        // Below this level, the job that searches all rooms and nodes is yet to come.
-        if let EntityKey::Room(address) | EntityKey::Node(address) = &key
-            && context.administration.level() >= stentor_engine::FormatLevel::NEWEST
-        {
+        if let EntityKey::Room(address) | EntityKey::Node(address) = &key {
             let with_address = |author| (author, [address.to_string()].into());
             context
                 .add_authorship(stored::authors_in(&request).into_iter().map(with_address).collect())

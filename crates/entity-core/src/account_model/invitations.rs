@@ -14,7 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use stentor_engine::{Collection, Effects, FormatLevel, QueryResult, StoreQuery, StoredRecord};
+use stentor_engine::{Collection, Effects, QueryResult, StoreQuery, StoredRecord};
 use stentor_upload::percent_encode;
 
 /// The collection of all invitation records. A key is a sequence of parts, and its first part names the list.
@@ -218,13 +218,12 @@ impl StoredInvitation {
     }
 
     /// Takes an expired invitation off the list by expiry time. That removes it, unless it is of a listed person.
-    pub fn expire(&self, level: FormatLevel, effects: &mut Effects) {
-        if !self.is_of_listed_person() {
-            self.remove(effects);
-        } else if level >= FormatLevel::NEWEST {
-            // 0.4.0 would leave this record behind when it removes the invitation.
+    pub fn expire(&self, effects: &mut Effects) {
+        if self.is_of_listed_person() {
             effects.delete(INVITED, InvitationIndex::Expiry.key(self));
             self.put(self.expired_key(), effects);
+        } else {
+            self.remove(effects);
         }
     }
 

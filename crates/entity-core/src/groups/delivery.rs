@@ -11,7 +11,7 @@ use crate::protocol::groups::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -109,7 +109,6 @@ impl PendingUpdates {
 pub(super) struct UpdateContext<'a> {
     pub now: Now,
     pub version: u64,
-    pub level: FormatLevel,
     pub host: &'a str,
     /// The domain of the host's rooms.
     pub rooms: Option<&'a str>,
@@ -171,23 +170,16 @@ impl LoadedGroup {
             removed: None,
         };
         if !member.has_left && head.has_contacts() {
-            self.add_contacts(&mut update, context.level, local, member);
+            self.add_contacts(&mut update, local, member);
         }
         Some(update)
     }
 
     /// Adds the other members to the update for this one.
-    fn add_contacts(
-        &self,
-        update: &mut GroupUpdate,
-        level: FormatLevel,
-        local: &str,
-        member: &GroupMemberRecord,
-    ) {
-        let is_upgraded = level >= FormatLevel::NEWEST;
-        let keeps_dormant = is_upgraded && self.stored.head.keeps_dormant_contacts();
+    fn add_contacts(&self, update: &mut GroupUpdate, local: &str, member: &GroupMemberRecord) {
+        let keeps_dormant = self.stored.head.keeps_dormant_contacts();
         // A roster that was full may have room now.
-        let is_partial = is_upgraded && member.missing == 0 && !self.pending.without_list.contains(local);
+        let is_partial = member.missing == 0 && !self.pending.without_list.contains(local);
         let others: Vec<&String> = match is_partial {
             true => self.pending.changed_contacts.iter().collect(),
             false if member.state.is_active() || keeps_dormant => self.stored.members.keys().collect(),
@@ -222,8 +214,7 @@ impl LoadedGroup {
         let is_announced =
             |local: &&String| self.stored.member(local).is_some_and(|member| !member.is_imported);
         let is_deleted = |local: &&String| {
-            context.level >= FormatLevel::NEWEST
-                && self.stored.member(local).is_some_and(|member| member.state == GroupMemberState::Deleted)
+            self.stored.member(local).is_some_and(|member| member.state == GroupMemberState::Deleted)
         };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),

@@ -268,13 +268,8 @@ impl GroupService {
     /// Runs after each event. It sends the next updates, and settles the groups that need no more.
     fn advance(&mut self, now: Now, effects: &mut Effects) {
         let host = self.key.jid().domain();
-        let update_context = UpdateContext {
-            now,
-            version: self.version,
-            level: self.hosts.level,
-            host,
-            rooms: self.hosts.muc_domain(host),
-        };
+        let update_context =
+            UpdateContext { now, version: self.version, host, rooms: self.hosts.muc_domain(host) };
         let limit = if self.hosts.is_closed(host) { 0 } else { IN_FLIGHT_MAX };
         let mut in_flight: usize = self.cached.values().map(|group| group.pending.in_flight_count()).sum();
         for group in self.cached.values_mut() {

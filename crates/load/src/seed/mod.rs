@@ -63,7 +63,7 @@ pub(crate) struct SeedArgs {
     #[arg(long, value_enum, value_delimiter = ',', default_value = "sha-1,sha-256,sha-512")]
     keys: Vec<SeedKeyHash>,
     /// The format level of the restored store. Earlier releases of Stentor need a lower one
-    #[arg(long, value_name = "LEVEL", default_value_t = 7, value_parser = clap::value_parser!(u32).range(2..=7))]
+    #[arg(long, value_name = "LEVEL", default_value_t = 8, value_parser = clap::value_parser!(u32).range(2..=8))]
     format_level: u32,
     /// Print no progress
     #[arg(long)]

@@ -5,7 +5,7 @@ use super::load::OUTBOX_MAX;
 use super::subscribers::with_gap_notice;
 use super::{ServiceNode, timer};
 use std::collections::BTreeMap;
-use stentor_engine::{Effects, EntityEvent, EntityKey, FormatLevel, ForwardConfirmation, Now};
+use stentor_engine::{Effects, EntityEvent, EntityKey, ForwardConfirmation, Now};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::node_model::{AccessModel, PubSubError, address, event, shards};
 use stentor_entity_core::protocol::InternalElement;
@@ -71,8 +71,7 @@ impl ServiceNode {
         self.broadcast(now, event, metadata, false, effects);
     }
 
-    /// The metadata for a notification of an item that was published at the time `at`. `None` if it will not wait, or if
-    /// a member of release 0.4.0 could pass the element on to a client.
+    /// The metadata for a notification of an item that was published at the time `at`. `None` if it will not wait.
     pub(super) fn metadata(
         &self,
         at: u64,
@@ -80,7 +79,7 @@ impl ServiceNode {
         wakes: bool,
     ) -> Option<NotificationMetadata> {
         let config = &self.node.config;
-        (config.is_durable() && self.hosts.level >= FormatLevel::NEWEST).then(|| NotificationMetadata {
+        config.is_durable().then(|| NotificationMetadata {
             publisher: publisher.map(Into::into),
             expires_at: config.expiry().map(|lifetime| at.saturating_add(lifetime)),
             wakes,

@@ -3,7 +3,7 @@
 //! operators must not learn who is there.
 
 use crate::room::{RoomListener, RoomView};
-use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::ArchivedMessage;
 use stentor_entity_core::admin_tasks::reports::{
     LATEST_MESSAGES_MAX, MessageCopy, UserReport, entry_query, found_entries,
@@ -73,13 +73,11 @@ fn send_back(
 ) {
     let Ok(host) = BareJid::parse(&report.reporter).map(|reporter| reporter.to_domain()) else { return };
     report.author = Some(author.to_string());
-    if room.hosts().level >= FormatLevel::NEWEST {
-        for row in found_entries(query_result) {
-            if let Some(message) = ArchivedMessage::from_row(row)
-                && message.author.as_ref() == Some(author)
-            {
-                report.copies.push(MessageCopy::new(row, &message, room.ids()));
-            }
+    for row in found_entries(query_result) {
+        if let Some(message) = ArchivedMessage::from_row(row)
+            && message.author.as_ref() == Some(author)
+        {
+            report.copies.push(MessageCopy::new(row, &message, room.ids()));
         }
     }
     room.post([(EntityKey::User(host.clone()), report.to_message(&host, &host))]);

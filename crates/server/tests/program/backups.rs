@@ -159,7 +159,7 @@ fn backups_are_compressed_during_an_upgrade_and_older_plain_ones_restore() {
     let compressed = back_up_now(&server);
     assert_eq!(wait_for_backups(&server, 2), [compressed.clone(), plain.clone()]);
     let [before, after] = [&plain, &compressed].map(|backup| fs::read(backup.join("store")).unwrap());
-    assert!(before.starts_with(b"{\"stentor_export\":7}") && after.len() < before.len() / 2);
+    assert!(before.starts_with(b"{\"stentor_export\":8}") && after.len() < before.len() / 2);
     assert!(fs::read_to_string(compressed.join("backup.json")).unwrap().contains("\"v\": 2,"));
 
     let mut server = server;

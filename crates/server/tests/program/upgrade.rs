@@ -12,8 +12,8 @@ use stentor_testkit::metrics::values;
 use crate::import::exported;
 use crate::released::{golden, on_data_of};
 
-const PREVIOUS: u8 = 6;
-const NEWEST: u8 = 7;
+const PREVIOUS: u8 = 7;
+const NEWEST: u8 = 8;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
@@ -47,7 +47,7 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     assert_eq!(raises_in_log(&server), 1);
     assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
-    // Nothing of the levels 2 to 6 waits for `finish`.
+    // Nothing of the levels 2 to 7 waits for `finish`.
     server.ensure_account("new@example.org");
     for command in [
         &ADD_DOMAIN[..],
@@ -55,6 +55,7 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
         &["user", "search", "new"],
         &["chat", "mute", "new@example.org", "bob@example.org"],
         &["room", "set", "new@rooms.example.org", "--keep-bans"],
+        &["node", "set", "new", "--owner", "new@example.org"],
     ] {
         server.run_json(command);
     }
@@ -79,11 +80,9 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
 /// Earlier releases did not record in which rooms a person has written.
 #[test]
 fn export_has_the_room_messages_from_before_the_upgrade() {
-    let (server, _receiver) = on_data_of("49ead88");
+    let (mut server, _receiver) = on_data_of("49ead88");
     let exported = |server: &CheckedServer| exported(server, "alice@example.org").matches("said 1").count();
     assert_eq!(exported(&server), 1);
-    server.run_json(&FINISH);
-    let mut server = server.kill_and_restart();
     wait_for("the search", || server.log().concat().contains("recorded who has written in each room"));
     assert_eq!(exported(&server), 1);
     server.signal(Signal::TERM);

@@ -52,10 +52,10 @@ fn directory_belongs_to_one_engine_and_format() {
     );
     for (marker, reason) in [
         (
-            r#"{"format":11,"engine":"fjall"}"#,
-            "format 11, but only 2 to 10 are supported; use a later version of this program",
+            r#"{"format":12,"engine":"fjall"}"#,
+            "format 12, but only 2 to 11 are supported; use a later version of this program",
         ),
-        (r#"{"format":1,"engine":"fjall"}"#, "format 1, but only 2 to 10 are supported"),
+        (r#"{"format":1,"engine":"fjall"}"#, "format 1, but only 2 to 11 are supported"),
         ("{", "EOF while parsing an object at line 1 column 1"),
     ] {
         fs::write(parent.path().join("store.json"), marker).unwrap();

@@ -53,7 +53,7 @@ fn sorted(text: &str) -> Vec<&str> {
 fn export_format_never_changes() {
     let mut memory = MemoryBackend::new();
     fill(&mut memory);
-    let expected = r#"{"stentor_export":8}
+    let expected = r#"{"stentor_export":9}
 {"secret":{"owner":"","base64":"BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc="}}
 {"entry":{"kind":"u","owner":"juliet@example.org","id":1,"value":""}}
 {"record":{"kind":"u","owner":"juliet@example.org","collection":"roster","key":"","version":1,"value":""}}
@@ -209,7 +209,7 @@ fn import_error_names_the_line() {
     let row = |row: &str| format!("{{\"stentor_export\":1}}\n{row}\n");
     for (text, expected) in [
         ("".to_owned(), "this is not a backup of Stentor"),
-        ("{\"stentor_export\":9}\n".to_owned(), "the backup has version 9, but only 1 to 8 are supported"),
+        ("{\"stentor_export\":10}\n".to_owned(), "the backup has version 10, but only 1 to 9 are supported"),
         (row(r#"{"secret":{"owner":"","base64":"Bwc="}}"#), "line 2: the secret is not 32 bytes in base64"),
         (
             row(r#"{"tail":{"kind":"u","owner":"a@b.org","id":-1}}"#),

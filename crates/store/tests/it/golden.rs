@@ -16,11 +16,13 @@ use stentor_store::{
 };
 use tokio_postgres::NoTls;
 
-const RELEASES: [&str; 7] = ["f09b3d7", "2da2d77", "f7c30a5", "06ba523", "847f005", "49ead88", "0080e56"];
+const RELEASES: [&str; 8] =
+    ["f09b3d7", "2da2d77", "f7c30a5", "06ba523", "847f005", "49ead88", "0080e56", "b306cb0"];
 
 /// The format level of a release's data, once it has been opened.
 fn level_of(release: &str) -> FormatLevel {
     match release {
+        "b306cb0" => FormatLevel::new(7),
         "0080e56" => FormatLevel::new(6),
         "49ead88" => FormatLevel::new(5),
         "847f005" => FormatLevel::new(4),
@@ -217,7 +219,7 @@ fn old_database_is_migrated() {
 #[ignore = "needs MongoDB"]
 fn old_collections_of_mongodb_are_read() {
     let server = mongo::MongoTestServer::shared();
-    for release in ["f7c30a5", "06ba523", "847f005", "49ead88", "0080e56"] {
+    for release in ["f7c30a5", "06ba523", "847f005", "49ead88", "0080e56", "b306cb0"] {
         let database = server.own_database();
         let router = server.router();
         let commands = unpacked(release, "mongodb.bson");

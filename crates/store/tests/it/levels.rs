@@ -16,7 +16,7 @@ use stentor_store::{
 };
 
 const LEVELS: [(FormatLevel, &str); 2] =
-    [(FormatLevel::PREVIOUS, "{\"stentor_export\":7}"), (FormatLevel::NEWEST, "{\"stentor_export\":8}")];
+    [(FormatLevel::PREVIOUS, "{\"stentor_export\":8}"), (FormatLevel::NEWEST, "{\"stentor_export\":9}")];
 
 fn format(engine_fixture: &mut EngineFixture) -> Arc<dyn StoreFormat> {
     engine_fixture.backend().reader().format()

@@ -129,11 +129,6 @@ impl Model {
         self.share_group(one, other) && !is_dormant(one) && !is_dormant(other)
     }
 
-    /// True if scripts and block lists count the two as contacts, even while one of them is dormant.
-    fn are_colleagues(&self, one: Person, other: Person) -> bool {
-        self.is_upgraded && self.share_group(one, other)
-    }
-
     pub(super) fn has_in_roster(&self, person: Person, other: Person) -> Verdict {
         self.account(person).roster.get(&other).copied().unwrap_or_default()
             | self.are_group_contacts(person, other)
@@ -159,7 +154,7 @@ impl Model {
             return Verdict::open_if(self.has_rule(Rule::Banned(sender)));
         }
         let passes_script = self.is_contact(recipient, sender)
-            | self.are_colleagues(recipient, sender)
+            | self.share_group(recipient, sender)
             | !self.has_rule(Rule::ScriptRequiresContact(recipient));
         self.passes_block_list(sender, recipient) & passes_script & !self.refuses(recipient, sender)
     }
@@ -167,7 +162,7 @@ impl Model {
     /// Whether the block list lets the sender through.
     pub(super) fn passes_block_list(&self, sender: Person, recipient: Person) -> Verdict {
         self.has_in_roster(recipient, sender)
-            | self.are_colleagues(recipient, sender)
+            | self.share_group(recipient, sender)
             | !self.has_rule(Rule::BlockListed(sender))
     }
 

@@ -103,8 +103,6 @@ pub(crate) struct Expectation {
 
 #[derive(Clone)]
 pub(crate) struct Model {
-    /// False while the store has the previous format level.
-    is_upgraded: bool,
     accounts: BTreeMap<Person, Account>,
     rooms: BTreeMap<Room, RoomState>,
     /// The rooms that were destroyed.
@@ -123,9 +121,8 @@ pub(crate) struct Model {
 impl Model {
     /// All accounts exist, with the desk client online, and the phone offline and registered for push. The group has
     /// its room and no members.
-    pub(crate) fn new(is_upgraded: bool) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
-            is_upgraded,
             accounts: Person::ALL.into_iter().map(|person| (person, Account::in_use(person))).collect(),
             rooms: [(Room::Sales, RoomState::of_group())].into(),
             destroyed: BTreeSet::new(),

@@ -16,7 +16,7 @@ impl Model {
     /// Only the domain of the room gets a copy. It stays, whatever happens to the message, until the report is closed.
     pub(super) fn apply_report(&mut self, action: Action) {
         match action {
-            Action::Report { by, room, author } if self.is_upgraded && by.person.domain() == room.host() => {
+            Action::Report { by, room, author } if by.person.domain() == room.host() => {
                 self.reported.insert((room.host(), self.last_text_in(room, Some(author)).unwrap()));
             }
             Action::DismissReports(person) => self.reported.retain(|(domain, _)| *domain != person.domain()),

@@ -6,7 +6,7 @@ use crate::user::{
     AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
     IqRequest, IqTarget, ProtocolFeature, exclusive, query_then,
 };
-use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult};
+use stentor_engine::{EntityKey, LogId, QueryResult};
 use stentor_entity_core::admin_tasks::reports::{self, MessageCopy, UserReport};
 use stentor_entity_core::admin_tasks::{self, AdminCommand};
 use stentor_entity_core::protocol::InternalElement;
@@ -118,9 +118,7 @@ impl AbuseReportView<'_> {
     /// because the erasure of a person finds a copy by that address. So what a room has passed on is not.
     fn copy_messages(&mut self, report: &UserReport, entries: Vec<LogId>) {
         let Ok(reported) = Jid::parse(&report.reported) else { return };
-        let hosts = self.hosts();
-        if entries.is_empty() || hosts.level < FormatLevel::NEWEST || hosts.is_room_service(reported.domain())
-        {
+        if entries.is_empty() || self.hosts().is_room_service(reported.domain()) {
             return;
         }
         let mut report = report.clone();

@@ -8,7 +8,6 @@ use crate::user::{AccountFact, AccountListener, AccountView};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::SUSPENDED;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::state::ListenerRecoverFn;
@@ -102,7 +101,6 @@ impl DeviceEventsView<'_> {
         let kinds = [WebhookEventKind::DeviceOnline, WebhookEventKind::DeviceOffline];
         !hosts.webhooks.is_empty()
             && kinds.into_iter().any(|kind| hosts.has_webhook(kind, self.jid().domain()))
-            && hosts.level >= FormatLevel::NEWEST
             && self.status().exists
             && !is_guest(self.jid())
     }

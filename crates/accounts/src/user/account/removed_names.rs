@@ -6,7 +6,7 @@ use crate::user::User;
 use crate::user::feature::IqTarget;
 use crate::user::iq::RequestOrigin;
 use crate::user::received::{FilterStep, ReceivedStanza};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::account_model::{NOT_ERASED, REMOVED};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::invitations::{
@@ -42,9 +42,7 @@ impl User {
         let is_removed = AccountRemovalNotice::is_in(stanza);
         if is_removed {
             effects.put(REMOVED, name, serde_json::json!({ "v": 1, "at": now.unix }).to_string());
-            if self.hosts.level >= FormatLevel::NEWEST {
-                effects.put(NOT_ERASED, name, "{}");
-            }
+            effects.put(NOT_ERASED, name, "{}");
         }
         let name = is_removed.then(|| name.to_owned());
         let request = RevokeInvitations { contact: account.to_string(), name }.to_command(&self.jid);

@@ -245,7 +245,7 @@ fn create(
     let expiry_time = user.hosts.expiry_time(now);
     for oldest in InvitationIndex::Expiry.read(query_result.get(2)) {
         if oldest.ends <= expiry_time {
-            oldest.expire(user.hosts.level, effects);
+            oldest.expire(effects);
         }
     }
     for earlier in replaced {

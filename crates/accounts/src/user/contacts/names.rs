@@ -5,7 +5,7 @@
 //! 3. the name of the contact's account: an administrator's, or else that in its profile. It arrives by a common group,
 //!    or from the account itself if an operator or an invitation has added the contact.
 //!
-//! Below format level 7, an added contact's name is stored as the user's choice, and so never changes.
+//! Items from before format level 7 have an added contact's name as the user's choice, so it never changes.
 
 use super::rfc_6121_presence::bare_presence;
 use super::roster::RosterItem;

@@ -5,7 +5,7 @@ use super::rfc_6121_subscription::SubscriptionState;
 use super::roster::{RosterItem, SharedGroupEntry};
 use crate::user::{AccountFact, User};
 use std::collections::{BTreeMap, BTreeSet};
-use stentor_engine::{Effects, FormatLevel, Now};
+use stentor_engine::{Effects, Now};
 use stentor_entity_core::node_model::item::NODES;
 use stentor_entity_core::protocol::groups::GroupUpdate;
 use stentor_xmpp::{BareJid, PresenceType};
@@ -144,13 +144,8 @@ impl User {
     ) {
         let was_mutual = self.is_mutual(contact);
         let mut item = self.roster.own_item(contact);
-        let is_new = self.roster.get(contact).is_none_or(|known| !known.is_visible());
         if !name.is_empty() {
-            if self.hosts.level >= FormatLevel::NEWEST {
-                item.set_account_name(name);
-            } else if is_new {
-                item.chosen_name.get_or_insert(name.into());
-            }
+            item.set_account_name(name);
         }
         item.is_listed = true;
         item.subscription.state = SubscriptionState::Both;

@@ -8,7 +8,7 @@ use crate::user::load::epoch_of;
 use crate::user::received::{FilterStep, ReceivedStanza};
 use crate::user::sessions::Resource;
 use crate::user::{AccountFact, User};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now, OccupantSession};
+use stentor_engine::{Effects, EntityKey, Now, OccupantSession};
 use stentor_entity_core::protocol::occupant_session::{OccupantSignal, without_signals};
 use stentor_entity_core::stanza::xep_0045_status as status;
 use stentor_xmpp::{Jid, PresenceType, Stanza, StanzaKind, ns};
@@ -89,7 +89,7 @@ impl User {
             return;
         };
         let signal = match session.last {
-            Some(after) if presence.has_child("x", ns::MUC) && self.hosts.level >= FormatLevel::NEWEST => {
+            Some(after) if presence.has_child("x", ns::MUC) => {
                 OccupantSignal::Rejoin { session_id: session.id, after }
             }
             _ => OccupantSignal::Session(session.id),

@@ -7,7 +7,7 @@ mod accounts;
 mod nodes;
 mod rooms;
 
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::NOT_ERASED;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
@@ -62,10 +62,8 @@ pub(super) async fn erase_everywhere(
 ) -> OperationResult<Vec<String>> {
     let scope = context.scope(None, caller)?;
     let scope = scope.as_deref();
-    if context.administration.level() >= FormatLevel::NEWEST {
-        let name = person.local().unwrap_or_default().to_owned();
-        context.send_request(&person.to_domain(), RecordErasure { name }).await?;
-    }
+    let name = person.local().unwrap_or_default().to_owned();
+    context.send_request(&person.to_domain(), RecordErasure { name }).await?;
     let rooms = rooms_of(context, caller, scope, person).await?;
     // The person's nicknames are known only until the rooms are erased, so the accounts come first.
     let identities = rooms::identities(context, &rooms, person).await?;

@@ -2,7 +2,7 @@
 
 use super::{ALICE, BOB};
 use crate::accounts::removed_names::grants;
-use stentor_engine::{Collection, EntityCommand, FormatLevel, QueryResult};
+use stentor_engine::{Collection, EntityCommand, QueryResult};
 use stentor_entity_core::account_model::invitations::{invitation_id, parse_page, query_all};
 use stentor_entity_core::admin_tasks::reports::{self, UserReport};
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage};
@@ -138,52 +138,45 @@ fn reports_are_listed_until_dismissed_or_expired() {
 
 #[test]
 fn listed_person_outlasts_the_link_and_keeps_the_name() {
-    for level in [FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
-        let mut scenario = Scenario::new();
-        scenario.hosts_mut().level = level;
-        let ends = scenario.now.unix + 1_000;
-        let invite =
-            |scenario: &mut Scenario, attributes: &str| assert!(grants(scenario, "make", attributes));
-        invite(&mut scenario, &format!("token='slip' ends='{ends}' name='ida' keep='1'"));
-        invite(&mut scenario, &format!("token='single' ends='{ends}' name='max'"));
-        scenario.advance_time(2);
-        let open = |scenario: &Scenario| {
-            let [QueryResult::Records(found)] = &scenario.read(HOST, &[query_all(None, 100)])[..] else {
-                panic!()
-            };
-            parse_page(found, 100, scenario.now.unix)
-                .entries
-                .into_iter()
-                .map(|entry| entry.id)
-                .collect::<Vec<_>>()
+    let mut scenario = Scenario::new();
+    let ends = scenario.now.unix + 1_000;
+    let invite = |scenario: &mut Scenario, attributes: &str| assert!(grants(scenario, "make", attributes));
+    invite(&mut scenario, &format!("token='slip' ends='{ends}' name='ida' keep='1'"));
+    invite(&mut scenario, &format!("token='single' ends='{ends}' name='max'"));
+    scenario.advance_time(2);
+    let open = |scenario: &Scenario| {
+        let [QueryResult::Records(found)] = &scenario.read(HOST, &[query_all(None, 100)])[..] else {
+            panic!()
         };
-        // Each new invitation removes expired ones.
-        invite(&mut scenario, "token='guest' ends='9999999999999'");
-        assert_eq!(open(&scenario).len(), 2, "at level {level}");
-        assert!(
-            open(&scenario).contains(&invitation_id("slip"))
-                && !grants(&mut scenario, "show", "token='slip'")
-        );
-        assert!(
-            !grants(&mut scenario, "claim", "name='ida'")
-                && !grants(&mut scenario, "claim", "token='guest' name='ida'")
-        );
-        assert!(
-            grants(&mut scenario, "claim", "name='max'") && grants(&mut scenario, "use", "token='guest'")
-        );
+        parse_page(found, 100, scenario.now.unix)
+            .entries
+            .into_iter()
+            .map(|entry| entry.id)
+            .collect::<Vec<_>>()
+    };
+    // Each new invitation removes expired ones.
+    invite(&mut scenario, "token='guest' ends='9999999999999'");
+    assert_eq!(open(&scenario).len(), 2);
+    assert!(
+        open(&scenario).contains(&invitation_id("slip")) && !grants(&mut scenario, "show", "token='slip'")
+    );
+    assert!(
+        !grants(&mut scenario, "claim", "name='ida'")
+            && !grants(&mut scenario, "claim", "token='guest' name='ida'")
+    );
+    assert!(grants(&mut scenario, "claim", "name='max'") && grants(&mut scenario, "use", "token='guest'"));
 
-        let replaces = invitation_id("slip");
-        invite(
-            &mut scenario,
-            &format!("token='new' ends='9999999999999' name='ida' keep='1' replaces='{replaces}'"),
-        );
-        assert_eq!(open(&scenario), [invitation_id("new")]);
-        assert!(
-            grants(&mut scenario, "claim", "token='new' name='ida'")
-                && grants(&mut scenario, "use", "token='new'")
-        );
-        assert_eq!(scenario.records(HOST, Collection("invited")), 0);
-    }
+    let replaces = invitation_id("slip");
+    invite(
+        &mut scenario,
+        &format!("token='new' ends='9999999999999' name='ida' keep='1' replaces='{replaces}'"),
+    );
+    assert_eq!(open(&scenario), [invitation_id("new")]);
+    assert!(
+        grants(&mut scenario, "claim", "token='new' name='ida'")
+            && grants(&mut scenario, "use", "token='new'")
+    );
+    assert_eq!(scenario.records(HOST, Collection("invited")), 0);
 }
 
 #[test]

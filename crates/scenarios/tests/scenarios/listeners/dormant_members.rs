@@ -5,7 +5,7 @@ use super::groups::{
     ANNA, BERT, CARL, ROOM, edits, exchange, members, operator_request, people, put, roster, sets,
 };
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, InterfaceVersion, QueryResult};
+use stentor_engine::{EntityCommand, EntityKey, InterfaceVersion, QueryResult};
 use stentor_entity_core::groups::{self, GroupEdit, GroupMemberState, restricting_groups, restriction_query};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RestoreAccount, TrashAccount};
@@ -133,15 +133,19 @@ fn dormant_member_is_a_contact_of_exactly_its_present_colleagues_for_a_script() 
 }
 
 #[test]
-fn hidden_items_wait_for_the_upgrade_and_are_added_by_its_end() {
+fn hidden_items_that_an_earlier_release_has_deleted_are_added_by_a_refresh() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
     sets(&mut scenario, "sales", false, &[ANNA, BERT]);
     admits_only_contacts(&mut scenario);
     leaves(&mut scenario, BERT, GroupMemberState::Disabled);
+    // Below format level 7, a group deleted the items of its dormant members.
+    for account in [ANNA, BERT] {
+        scenario.rewrites_records(&EntityKey::User(bare(account)), "roster", |_, _| false);
+    }
+    scenario.restarts();
+    scenario.connects(ANNA);
     assert!(!writes(&mut scenario, ANNA, BERT, "Hello"));
 
-    scenario.hosts_mut().level = FormatLevel::NEWEST;
     scenario.restarts();
     edits(&mut scenario, "sales", GroupEdit::Refresh(vec!["bert".to_owned()]));
     scenario.connects(ANNA);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::listeners::push::{self, DESKTOP, DONE, PHONE, pushes};
-use stentor_engine::{EntityEvent, EntityKey, FormatLevel, RequestId};
+use stentor_engine::{EntityEvent, EntityKey, RequestId};
 use stentor_entity_core::UserLimits;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::ErasureCommand;
@@ -110,17 +110,6 @@ fn client_gets_no_internal_element() {
     publishes(&mut scenario, HAMLET, "a", "a");
     let got = scenario.take(FRANCISCO).concat();
     assert!(got.contains("id='a'") && !got.contains("urn:stentor"), "{got}");
-}
-
-#[test]
-fn notification_has_no_metadata_while_release_0_4_may_deliver_it() {
-    let mut scenario = with_expiry(FRANCISCO);
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.reconfigures();
-    scenario.closes(FRANCISCO);
-    publishes(&mut scenario, HAMLET, "a", "a");
-    let log = scenario.log("francisco@b.example").concat();
-    assert!(log.contains("id='a'") && !log.contains("urn:stentor:nodes"), "{log}");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! The names under which the members of a group, and contacts that an operator has added, see each other.
 
 use super::*;
-use stentor_engine::FormatLevel;
 use stentor_entity_core::account_model::profile::{
     NICK_NODE, contact_name_or_username, contact_name_queries, naming_commands,
 };
@@ -275,15 +274,17 @@ fn name_follows_only_during_a_subscription() {
 #[test]
 fn name_from_before_the_upgrade_counts_as_the_users_choice() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
-    scenario.hosts_mut().level = FormatLevel::PREVIOUS;
-    scenario.reconfigures();
     befriends(&mut scenario);
-    for level in [FormatLevel::PREVIOUS, FormatLevel::NEWEST] {
-        scenario.hosts_mut().level = level;
-        scenario.reconfigures();
-        publishes_nickname(&mut scenario, BERT, &format!("Bert {level}"));
-        assert_eq!(shown_name(&mut scenario, ANNA), "bert");
-    }
+    // Below format level 7, an item had only one name.
+    scenario.rewrites_records(&key(ANNA), "roster", |_, item| {
+        item["name"] = item.as_object_mut().unwrap().remove("account_name").unwrap();
+        true
+    });
+    scenario.restarts();
+    scenario.connects(ANNA);
+    scenario.connects(BERT);
+    publishes_nickname(&mut scenario, BERT, "Bertram");
+    assert_eq!(shown_name(&mut scenario, ANNA), "bert");
 }
 
 #[test]

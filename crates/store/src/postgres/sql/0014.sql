@@ -1,0 +1,1 @@
+-- Version 14, format level 8. The tables do not change.
