@@ -72,10 +72,12 @@ function room_enter(it) report("room_enter", it) end
 function room_message(stanza, it) report("room_message", it, stanza) end
 """
 # The flags whose names differ from those of their fields.
-FLAGS = {"members": "member", "owners": "owner", "admins": "admin", "groups": "group"}
+FLAGS = {"members": "member", "owners": "owner", "admins": "admin", "groups": "group", "publishers": "publisher",
+         "subscribers": "subscriber"}
 # The fields that are arguments, where these are not the required ones.
 ARGUMENTS = {"group.create": ["group", "members"], "welcome.change": ["text"], "report.dismiss": ["id"],
-             "user.passwd": ["jid"], "room.create": ["room"], "admin.grant": ["jid"], "group.move-all": []}
+             "user.passwd": ["jid"], "room.create": ["room"], "admin.grant": ["jid"], "group.move-all": [],
+             "node.delete": ["jid", "node"], "invite": ["contact"]}
 
 
 def app_settings(release: Release) -> str:
