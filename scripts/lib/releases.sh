@@ -3,7 +3,7 @@
 
 # The commit of the release from which the trials upgrade.
 # shellcheck disable=SC2034 # The trials read it.
-readonly PREVIOUS=0080e565e725d8f0191f38f2a4da8ff1965ef91e
+readonly PREVIOUS=b306cb0c84edc3ec822c1924f044d5e99ed4db57
 
 # program_of_release COMMIT: prints the path of that commit's server. It is compiled from the history, once.
 program_of_release() {
