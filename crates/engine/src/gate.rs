@@ -36,7 +36,7 @@ impl MailboxGate {
     /// The gate is full or closed. Nothing was counted.
     pub fn enter(&self) -> Result<(), GateError> {
         let admit = |state: u32| (state < self.capacity).then(|| state + 1);
-        match self.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, admit) {
+        match self.state.try_update(Ordering::AcqRel, Ordering::Acquire, admit) {
             Ok(_) => Ok(()),
             Err(state) if state & CLOSED != 0 => Err(GateError::Closed),
             Err(_) => Err(GateError::Full),

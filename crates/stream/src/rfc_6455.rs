@@ -183,13 +183,12 @@ impl WebSocketCodec {
 impl WebSocketFrame {
     /// Removes the mask from the payload (5.3).
     fn unmask(&mut self, payload: &mut [u8]) {
-        let mut chunks = payload.chunks_exact_mut(4);
-        for chunk in &mut chunks {
+        let (chunks, remaining) = payload.as_chunks_mut::<4>();
+        for chunk in chunks {
             for (byte, mask) in chunk.iter_mut().zip(self.mask) {
                 *byte ^= mask;
             }
         }
-        let remaining = chunks.into_remainder();
         for (byte, mask) in remaining.iter_mut().zip(self.mask) {
             *byte ^= mask;
         }

@@ -70,7 +70,7 @@ impl HealthMonitor {
         let mut past = VecDeque::from([CounterSnapshot::capture(administration)]);
         // Counting takes time for each member and slot, so it is repeated only for a new version of the table.
         let mut counted = (0, BTreeMap::new());
-        for step in 0_usize.. {
+        for step in 0..usize::MAX {
             if step.is_multiple_of(SAMPLES_PER_ALERT_CHECK) {
                 let found = context.run_health_checks(HealthScope::Process).await;
                 let unreachable = alerts::unreachable(&context);

@@ -185,7 +185,7 @@ impl ProxyNetwork {
             }
         };
         self.runtime.spawn(async move {
-            for connection_number in 0.. {
+            for connection_number in 0..usize::MAX {
                 let Ok((client, _)) = listener.accept().await else {
                     pause(100).await;
                     continue;
