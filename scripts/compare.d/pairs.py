@@ -21,7 +21,8 @@ def authority(folder):
     folder.mkdir()
     curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
     trusted, key = folder / "authority.pem", folder / "authority.key"
-    openssl("req", "-x509", *curve, "-days", 30, "-subj", "/CN=compare", "-keyout", key, "-out", trusted)
+    openssl("req", "-x509", *curve, "-days", 30, "-subj", "/CN=compare", "-keyout", key, "-out", trusted,
+            "-addext", "keyUsage=critical,keyCertSign")
     for domain in [DOMAIN, THEIRS]:
         request, names = folder / f"{domain}.csr", folder / f"{domain}.names"
         names.write_text(f"subjectAltName=DNS:{domain},DNS:*.{domain}\nextendedKeyUsage=serverAuth,clientAuth\n")
