@@ -68,21 +68,21 @@ pub(crate) fn on_data_of(release: &str) -> (CheckedServer, MockService) {
 #[test]
 fn data_of_format_level_2_is_used() {
     let (server, receiver) = on_data_of("f7c30a5");
-    for (command, expected) in [
-        ("domain list", &["shop.example", "closed.example", "acme-corp"][..]),
-        ("certificate show shop.example", &["added"]),
-        ("group show team@example.org", &["The Team", "gina@example.org", "hugo@example.org"]),
-        ("token list", &["billing"]),
-        ("admin list", &["gina@example.org", "moderate"]),
-        ("audit", &["group.create", "domain.add"]),
-        ("user banned", &["spammer@far.example"]),
-        ("report list", &["pest@far.example"]),
-        ("archive export hugo@example.org", &["hello Hugo", "from a backend"]),
-        ("archive export ivy@example.net", &["moved along"]),
-    ] {
-        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
-    }
+    check_outputs(
+        &server,
+        &[
+            ("domain list", &["shop.example", "closed.example", "acme-corp"]),
+            ("certificate show shop.example", &["added"]),
+            ("group show team@example.org", &["The Team", "gina@example.org", "hugo@example.org"]),
+            ("token list", &["billing"]),
+            ("admin list", &["gina@example.org", "moderate"]),
+            ("audit", &["group.create", "domain.add"]),
+            ("user banned", &["spammer@far.example"]),
+            ("report list", &["pest@far.example"]),
+            ("archive export hugo@example.org", &["hello Hugo", "from a backend"]),
+            ("archive export ivy@example.net", &["moved along"]),
+        ],
+    );
     wait_for("the stored events arrive", || receiver.requests().concat().contains("hugo@example.org"));
     check_golden_data(server, 3);
 }
@@ -91,15 +91,15 @@ fn data_of_format_level_2_is_used() {
 #[test]
 fn data_of_format_level_3_is_used() {
     let (server, _receiver) = on_data_of("06ba523");
-    for (command, expected) in [
-        ("chat list lea@example.org", &["count me", "for subscribers", "Welcome aboard"][..]),
-        ("profile show kim@example.org", &["Kim Example"]),
-        ("block list kim@example.org", &["pest.example"]),
-        ("welcome show --domain example.org", &["Welcome aboard"]),
-    ] {
-        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
-    }
+    check_outputs(
+        &server,
+        &[
+            ("chat list lea@example.org", &["count me", "for subscribers", "Welcome aboard"]),
+            ("profile show kim@example.org", &["Kim Example"]),
+            ("block list kim@example.org", &["pest.example"]),
+            ("welcome show --domain example.org", &["Welcome aboard"]),
+        ],
+    );
     let mut lea = TestClient::bound(&server, address("released"), "lea@example.org/new");
     lea.send("<presence/>");
     let mut received = lea.read_until("by the relay");
@@ -123,17 +123,17 @@ fn data_of_format_level_3_is_used() {
 #[test]
 fn data_of_format_level_4_is_used() {
     let (server, _receiver) = on_data_of("847f005");
-    for (command, expected) in [
-        ("chat list nora@example.org", &["to be deleted", "lab@rooms.example.org/Otto", "in private"][..]),
-        ("archive export nora@example.org", &["a compressed message"]),
-        ("user search ora", &["Nora Example"]),
-        ("room show lab@rooms.example.org", &["node=News"]),
-        ("room subscribers lab@rooms.example.org", &["pia@example.org"]),
-        ("trace nora@example.org otto@example.org", &["the script rule dropped it"]),
-    ] {
-        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
-    }
+    check_outputs(
+        &server,
+        &[
+            ("chat list nora@example.org", &["to be deleted", "lab@rooms.example.org/Otto", "in private"]),
+            ("archive export nora@example.org", &["a compressed message"]),
+            ("user search ora", &["Nora Example"]),
+            ("room show lab@rooms.example.org", &["node=News"]),
+            ("room subscribers lab@rooms.example.org", &["pia@example.org"]),
+            ("trace nora@example.org otto@example.org", &["the script rule dropped it"]),
+        ],
+    );
     assert!(
         !server
             .run_json(&["archive", "search", "otto@example.org", "deleted"])
@@ -158,16 +158,16 @@ fn data_of_format_level_4_is_used() {
 #[test]
 fn data_of_format_level_5_is_used() {
     let (server, _receiver) = on_data_of("49ead88");
-    for (command, expected) in [
-        ("archive export sam@example.org", &["a short phrase"][..]),
-        ("chat list shop@example.org", &["from the shop", "in the last room"]),
-        ("room show deal@rooms.example.org", &["The Deal", "vera@example.org"]),
-        ("group show class@example.org", &["tess@example.org", "\"is_restricted\": true"]),
-        ("check push sam@example.org", &["push.example.org"]),
-    ] {
-        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
-    }
+    check_outputs(
+        &server,
+        &[
+            ("archive export sam@example.org", &["a short phrase"]),
+            ("chat list shop@example.org", &["from the shop", "in the last room"]),
+            ("room show deal@rooms.example.org", &["The Deal", "vera@example.org"]),
+            ("group show class@example.org", &["tess@example.org", "\"is_restricted\": true"]),
+            ("check push sam@example.org", &["push.example.org"]),
+        ],
+    );
     check_golden_data(server, 4);
 }
 
@@ -175,21 +175,67 @@ fn data_of_format_level_5_is_used() {
 #[test]
 fn data_of_format_level_6_is_used() {
     let (server, _receiver) = on_data_of("0080e56");
-    for (command, expected) in [
-        ("contact list zoe@example.org", &["Wim Wolf"][..]),
-        ("group show choir@example.org", &["wim@example.org", "xenia@example.org"]),
-        ("chat list zoe@example.org", &["quiet@rooms.example.org", "Quiet"]),
-        ("check push wim@example.org", &["phone/"]),
-        ("token list", &["tenant"]),
-        ("room show case@rooms.example.org", &["The Case"]),
-        ("room set case@rooms.example.org", &["\"user_created\": true"]),
-    ] {
-        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
-        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
-    }
+    check_outputs(
+        &server,
+        &[
+            ("contact list zoe@example.org", &["Wim Wolf"]),
+            ("group show choir@example.org", &["wim@example.org", "xenia@example.org"]),
+            ("chat list zoe@example.org", &["quiet@rooms.example.org", "Quiet"]),
+            ("check push wim@example.org", &["phone/"]),
+            ("token list", &["tenant"]),
+            ("room show case@rooms.example.org", &["The Case"]),
+            ("room set case@rooms.example.org", &["\"user_created\": true"]),
+        ],
+    );
     let contacts = server.run_json(&["contact", "list", "zoe@example.org"]);
     assert_eq!(contacts.as_array().unwrap().len(), 1, "dormant members are no contacts: {contacts}");
     check_golden_data(server, 4);
+}
+
+/// Besides the data that `check_golden_data` checks, this store has the records of level 7.
+#[test]
+fn data_of_format_level_7_is_used() {
+    let (server, _receiver) = on_data_of("b306cb0");
+    check_outputs(
+        &server,
+        &[
+            ("contact list cleo@example.org", &["Bea Berg", "Ida on Bass"]),
+            ("user show dirk@example.org", &["\"cause\": \"suspended\""]),
+            ("user show kurt@example.org", &["\"cause\": \"banned\""]),
+            ("invitation list --expired", &["Jana Jung", "\"is_renewable\": true"]),
+            ("token list", &["legacy"]),
+            ("node show commands", &["wake_subscribers=1", "van@example.org/phone"]),
+            ("node items commands", &["unlock the van"]),
+            ("report show fe5d0ac52a5ae5a4a26a@example.org", &["reported in a room"]),
+            ("report show fe5d0ac52a56116c4fe8@example.org", &["reported in a chat"]),
+            ("room set pier@rooms.example.org --member gus@example.org", &["gus@example.org is left out"]),
+        ],
+    );
+    let contacts = || server.run_json(&["contact", "list", "cleo@example.org"]);
+    assert_eq!(contacts().as_array().unwrap().len(), 2, "dormant members are no contacts");
+    server.run_json(&["user", "enable", "dirk@example.org"]);
+    wait_for("the name that Cleo gave him", || contacts().to_string().contains("The Drummer"));
+    check_golden_data(server, 4);
+}
+
+/// U+A7DD has a lower case only from Unicode 18 on.
+#[test]
+fn account_with_a_capital_letter_of_unicode_18_logs_in() {
+    let (server, _receiver) = on_data_of("b306cb0");
+    let mut client = TestClient::bound(&server, address("released"), "\u{a7dd}na@example.org/a");
+    client.send("<presence/>");
+    client.read_until("waits for a capital");
+    drop(client);
+    crate::domains::stop(server);
+}
+
+/// Runs each command, and checks that its JSON has these texts.
+#[track_caller]
+fn check_outputs(server: &CheckedServer, commands: &[(&str, &[&str])]) {
+    for (command, expected) in commands {
+        let output = server.command(&command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+        assert_contains(&String::from_utf8_lossy(&output.stdout), expected);
+    }
 }
 
 pub(crate) fn golden(name: &str) -> PathBuf {

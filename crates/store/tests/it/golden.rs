@@ -79,6 +79,7 @@ fn check(release: &str, engine: &str, reader: &dyn StoreReader, level: FormatLev
     }
     let occupied = listed(reader, &everywhere(PreloadReason::Occupants));
     let expected_room = match release {
+        "b306cb0" => "dock@",
         "0080e56" => "case@",
         "49ead88" => "deal@",
         "847f005" => "lab@",
