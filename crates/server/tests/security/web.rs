@@ -106,6 +106,19 @@ fn smuggled_requests_are_rejected() {
     assert!(response.is_empty() || status(&response).starts_with('4'), "{response}");
 }
 
+/// S161: a header's name is longer than the HTTP library allows. It is in the second request of a connection.
+#[test]
+fn long_header_name_is_rejected() {
+    let server = start();
+    let mut socket = TcpStream::connect(server.http.unwrap()).unwrap();
+    let first = b"GET /none HTTP/1.1\r\nHost: example.org\r\n\r\n";
+    let second = request("GET", "/none", &format!("{}: x\r\n", "a".repeat(66_000)), "");
+    socket.write_all(&[&first[..], &second].concat()).unwrap();
+    let mut responses = String::new();
+    socket.read_to_string(&mut responses).unwrap();
+    assert!(status(&responses) == "404" && responses.contains("HTTP/1.1 400"), "{responses}");
+}
+
 /// S032: the invitation page applies the rules of a client's registration, and logs neither password nor token.
 #[test]
 fn invitation_page_creates_one_account() {
