@@ -173,8 +173,6 @@ async def fill(server, keys):
         juliet, romeo, nurse, tybalt, _, gone = [
             await stack.enter_async_context(Client(server, name, registers=True))
             for name in ["juliet", "romeo", "nurse", "tybalt", "stranger", "mercutio"]]
-        gone.send_raw("<iq type='set' id='end'><query xmlns='jabber:iq:register'><remove/></query></iq>")
-        await gone.wait_until("disconnected", timeout=DEADLINE)
         await juliet.ask("set", f"<query xmlns='jabber:iq:roster'><item jid='{ROMEO}' name='Roméo'>"
                                 "<group>Friends</group><group>Véróna</group></item></query>")
         for one, other in [(juliet, romeo), (romeo, juliet)]:
@@ -208,13 +206,17 @@ async def fill(server, keys):
         await make_room(juliet, HALL, roomname="The Hall", roomdesc="Für alle", publicroom=1)
         await make_room(juliet, TOMB, membersonly=1, publicroom=0, whois="anyone", passwordprotectedroom=1,
                         roomsecret="poison")
-        for room, person, affiliation in [(HALL, TYBALT, "outcast"), (HALL, NURSE, "admin"), (TOMB, ROMEO, "member")]:
+        for room, person, affiliation in [(HALL, TYBALT, "outcast"), (HALL, NURSE, "admin"), (TOMB, ROMEO, "member"),
+                                          (TOMB, gone.boundjid.bare, "member")]:
             await juliet.ask("set", f"<query xmlns='{MUC}#admin'><item jid='{person}' affiliation='{affiliation}'/>"
                                     "</query>", room)
         for room in [HALL, TOMB]:
             await romeo.enter(room, "Masked", "poison")
-            for client, text in [(juliet, "welcome"), (romeo, TEXT), (juliet, "good night")]:
+            await gone.enter(room, "Mab", "poison")
+            for client, text in [(juliet, "welcome"), (romeo, TEXT), (gone, "a plague"), (juliet, "good night")]:
                 await client.say(room, f"{text} in {room}")
+        gone.send_raw("<iq type='set' id='end'><query xmlns='jabber:iq:register'><remove/></query></iq>")
+        await gone.wait_until("disconnected", timeout=DEADLINE)
         juliet.send_raw(f"<message to='{HALL}' type='groupchat'><subject>The féast</subject></message>")
         await juliet.gets(juliet.messages, lambda it: it["subject"] == "The féast")
 

@@ -20,7 +20,7 @@ use crate::job::Job;
 use crate::limits::{AUTHORS_INTERVAL, AUTHORS_RETRY_DELAY, CONCURRENT_AUTHORS_MAX};
 use crate::log_pages::LogPages;
 use crate::walk::{EntityWalk, WalkTarget};
-use crate::{ControlError, ControlResult, JobContext};
+use crate::{ControlError, ControlErrorKind, ControlResult, JobContext};
 
 /// The registry's [`SearchRecord`].
 const SEARCH_RECORD: &str = "authors";
@@ -84,18 +84,21 @@ impl JobContext {
         Ok(self.configured_hosts().is_subset(&record.hosts))
     }
 
-    /// Adds rooms and nodes to the records of their authors. Authors of other servers and removed ones are skipped.
+    /// Adds rooms and nodes to the records of their authors. An author without an account here is skipped: one
+    /// of another server, a deleted one, or a guest who has left.
     ///
     /// # Errors
     /// An account has not responded.
     pub async fn add_authorship(&self, by_author: AddressesByAuthor) -> ControlResult<()> {
         let add = |(author, addresses): (BareJid, BTreeSet<String>)| async move {
-            let is_local = author.local().is_some() && self.hosts().get(author.domain()).is_some();
-            if is_local && self.administration.removed_until(author.clone()).await != Some(u64::MAX) {
-                self.send_request(&author, RecordAuthorship { addresses: addresses.into_iter().collect() })
-                    .await?;
+            if author.local().is_none() || self.hosts().get(author.domain()).is_none() {
+                return Ok(());
             }
-            Ok(())
+            let request = RecordAuthorship { addresses: addresses.into_iter().collect() };
+            match self.send_request(&author, request).await {
+                Err(error) if error.kind == ControlErrorKind::NotFound => Ok(()),
+                result => result,
+            }
         };
         stream::iter(by_author).map(Ok).try_for_each_concurrent(CONCURRENT_AUTHORS_MAX, add).await
     }

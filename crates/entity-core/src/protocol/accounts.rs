@@ -201,7 +201,7 @@ pub struct RecordErasure {
     pub name: String,
 }
 
-/// Tells an account, or a name without one, of rooms and nodes that have its messages or items. From format level 7.
+/// Tells an account of rooms and nodes that have its messages or items. From format level 7.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecordAuthorship {
     /// The addresses of their entities.

@@ -1,6 +1,7 @@
 //! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
 
 mod ejabberd;
+mod former_people;
 mod reports;
 mod second_run;
 

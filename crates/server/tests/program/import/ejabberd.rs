@@ -5,7 +5,7 @@ use super::*;
 const TABLES: &str =
     "{tables,[{passwd,[{attributes,[us,password]}]},{muc_room,[{attributes,[name_host,opts]}]},
     {archive_msg,[{attributes,[us,id,timestamp,bare_peer,packet,nick,type]}]}]}.";
-const HALL_KEY: &str = r#"{<<"hall">>,<<"rooms.example.org">>}"#;
+pub(super) const HALL_KEY: &str = r#"{<<"hall">>,<<"rooms.example.org">>}"#;
 
 /// Writes a dump with the accounts of Juliet and Romeo, and these rows.
 fn dump(server: &CheckedServer, rows: &str) -> PathBuf {
