@@ -12,3 +12,4 @@ mod transfer;
 pub use directory::{DirectoryGroup, group_id};
 pub(crate) use health::HEALTH;
 pub use store::{check_name, source_conflict_error};
+pub use transfer::check_imported_group;

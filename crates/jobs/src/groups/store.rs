@@ -36,6 +36,29 @@ pub fn check_name(name: &str) -> ControlResult<()> {
     Ok(())
 }
 
+/// Checks the length of a group's id.
+pub(super) fn check_id(group: &BareJid) -> ControlResult<()> {
+    if group.local().unwrap_or_default().len() > GROUP_NAME_BYTES_MAX {
+        return Err(ControlError::refused(format!(
+            "a group id can have at most {GROUP_NAME_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(())
+}
+
+/// Checks the domains and the number of the addresses that are to join a group.
+pub(super) fn check_members(group: &BareJid, accounts: &[&BareJid]) -> ControlResult<()> {
+    let domain = group.domain();
+    if let Some(other) = accounts.iter().find(|account| account.domain() != domain) {
+        return Err(ControlError::refused(format!(
+            "{other} cannot join: a group of {domain} can only contain accounts of {domain}"
+        )));
+    } else if accounts.len() > MEMBERS_MAX {
+        return Err(too_large(group));
+    }
+    Ok(())
+}
+
 pub(super) fn too_large(group: &BareJid) -> ControlError {
     ControlError::refused(format!(
         "{group} would have more than {MEMBERS_MAX} members, which is the limit; split the group"
@@ -166,14 +189,7 @@ impl JobContext {
         group: &BareJid,
         accounts: &[&BareJid],
     ) -> ControlResult<Vec<Option<NewGroupMember>>> {
-        if let Some(other) = accounts.iter().find(|account| account.domain() != group.domain()) {
-            let domain = group.domain();
-            return Err(ControlError::refused(format!(
-                "{other} cannot join: a group of {domain} can only contain accounts of {domain}"
-            )));
-        } else if accounts.len() > MEMBERS_MAX {
-            return Err(too_large(group));
-        }
+        check_members(group, accounts)?;
         let mut people = Vec::new();
         for batch in accounts.chunks(GROUP_ACCOUNT_READ_BATCH_SIZE) {
             let read =
@@ -208,12 +224,8 @@ impl JobContext {
     ) -> ControlResult<usize> {
         self.require_served(group.domain())?;
         self.require_open(group.domain())?;
+        check_id(group)?;
         let id = group.local().unwrap_or_default().to_owned();
-        if id.len() > GROUP_NAME_BYTES_MAX {
-            return Err(ControlError::refused(format!(
-                "a group id can have at most {GROUP_NAME_BYTES_MAX} bytes"
-            )));
-        }
         let command = GroupChange { id, is_directory, created: None, edit }.command();
         if matches!(&command, EntityCommand::Request(request) if request.size() > GROUP_CHANGE_BYTES_MAX) {
             let message = format!(

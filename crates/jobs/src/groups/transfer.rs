@@ -6,8 +6,27 @@ use stentor_transfer::{
 };
 use stentor_xmpp::BareJid;
 
-use super::check_name;
+use super::store::{check_id, check_members, check_name};
 use crate::{ControlError, ControlResult, JobContext};
+
+/// The members that have a valid address, each with its name.
+fn named_members(group: &TransferGroup) -> impl Iterator<Item = (BareJid, &Option<String>)> {
+    group.members.iter().filter_map(|(jid, name)| Some((BareJid::parse(jid).ok()?, name)))
+}
+
+/// Checks a group before its import. It reads no store, so that a dry run can call it.
+///
+/// # Errors
+/// The id or a name is unfit, or the members are too many or of another domain.
+pub fn check_imported_group(address: &BareJid, group: &TransferGroup) -> ControlResult<()> {
+    check_id(address)?;
+    check_name(&group.name)?;
+    for name in group.members.values().flatten() {
+        check_name(name)?;
+    }
+    let accounts: Vec<BareJid> = named_members(group).map(|(account, _)| account).collect();
+    check_members(address, &Vec::from_iter(&accounts))
+}
 
 impl JobContext {
     /// Creates or renews an imported group. Its accounts were imported before.
@@ -39,12 +58,8 @@ impl JobContext {
             [TransferRecord::Group(group)] => group,
             _ => return Err(ControlError::bad_request("a group must be imported as a single record")),
         };
-        check_name(&group.name)?;
-        for name in group.members.values().flatten() {
-            check_name(name)?;
-        }
-        let named = group.members.iter().filter_map(|(jid, name)| Some((BareJid::parse(jid).ok()?, name)));
-        let (accounts, names): (Vec<_>, Vec<_>) = named.unzip();
+        check_imported_group(address, group)?;
+        let (accounts, names): (Vec<_>, Vec<_>) = named_members(group).unzip();
         let people = self.resolve_members(address, &accounts.iter().collect::<Vec<_>>()).await?;
         let absent = group.members.len() - people.iter().flatten().count();
         if absent > 0 {

@@ -1,5 +1,6 @@
 //! `stentor import` and `stentor export`, with a data folder of Prosody that the tests write.
 
+mod dry_run;
 mod ejabberd;
 mod former_people;
 mod reports;
@@ -100,6 +101,13 @@ fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
 fn run(server: &CheckedServer, command: &str, arguments: &[&str], path: &Path) -> Value {
     let output = server.command(&[&[command, "--json"], arguments, &[path.to_str().unwrap()]].concat());
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// The report of a dry run that fails because a domain is not served.
+fn plan_with_unserved_domain(server: &CheckedServer, source: &Path) -> Value {
+    let output = server.command(&["import", "--json", "--dry-run", source.to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(1));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
@@ -403,7 +411,7 @@ fn second_room_service_gets_its_own_host() {
         ("one%2eexample%2eorg/config/a.dat", room),
         ("two%2eexample%2eorg/config/b.dat", room),
     ];
-    let planned = run(&server, "import", &["--dry-run"], &folder_with(&server, &files));
+    let planned = plan_with_unserved_domain(&server, &folder_with(&server, &files));
     let further =
         r#"a further [[host]] with domain = "host.two.example.org" and rooms_domain = "two.example.org""#;
     assert!(planned["settings"][0].as_str().unwrap().starts_with(r#"rooms_domain = "one.example.org""#));
@@ -449,7 +457,7 @@ fn dry_run_names_the_profile_of_a_stored_domain() {
         ("news%2estored%2eexample/pubsub_nodes/a.dat", "return { name = 'a' }"),
         ("muc%2estored%2eexample/config/a.dat", "return { _data = { persistent = true } }"),
     ];
-    let planned = run(&server, "import", &["--dry-run"], &folder_with(&server, &files));
+    let planned = plan_with_unserved_domain(&server, &folder_with(&server, &files));
     let expected = [
         r#""news.{domain}" after "pubsub.{domain}" in the list pubsub_domain in the [[profile]] "default""#,
         r#"a further [[host]] with domain = "host.muc.stored.example" and rooms_domain = "muc.stored.example""#,

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::operations::transfer::{Describe, DomainImportSettings};
 use stentor_entities::DryRun;
@@ -150,8 +151,19 @@ impl SourceDomains {
         Ok(())
     }
 
+    /// Fails unless the server serves all domains. The error names the settings that it needs.
+    pub(super) fn check_served(&self) -> Result<(), CliError> {
+        let settings = self.unserved().join("\n  ");
+        if settings.is_empty() {
+            return Ok(());
+        }
+        let message =
+            format!("nothing was imported. Exclude a domain with --skip, or configure:\n  {settings}");
+        Err(CliError::new(ControlErrorKind::Refused, message))
+    }
+
     /// Returns the settings that the server needs in order to serve all domains.
-    pub(super) fn unserved(&self) -> Vec<String> {
+    fn unserved(&self) -> Vec<String> {
         // A host has one room service. A service that is already served takes precedence.
         let served = self.0.iter().filter(|(_, domain)| domain.is_served);
         let mut taken: BTreeSet<_> = served.map(|((role, name), _)| (*role, self.host_of(name))).collect();

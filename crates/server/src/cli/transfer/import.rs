@@ -51,10 +51,13 @@ pub struct ImportArguments {
 pub(in crate::cli) fn run(arguments: &ImportArguments, cli_session: &mut CliSession) -> Result<(), CliError> {
     // Reading can take long, and would be in vain without a server.
     cli_session.connect()?;
-    let summary = import(arguments, cli_session).map_err(|TransferAbortError(cli_error)| cli_error)?;
+    let (summary, domains) =
+        import(arguments, cli_session).map_err(|TransferAbortError(cli_error)| cli_error)?;
     let title = if arguments.dry_run { "Would import:" } else { "Imported:" };
     cli_session.output.print(&summary, |summary| summary.lines(title))?;
     summary.report.check_damage().map_err(|error| TransferAbortError::from(error).0)?;
+    // Only a dry run gets here with a domain that is not served.
+    domains.check_served()?;
     if summary.report.left_out.contains_key(IN_USE) {
         let message = "some accounts or rooms are in use, and did not get their new messages. Disconnect their users \
                        with `stentor session kick ADDRESS`, and run the import again";
@@ -92,7 +95,7 @@ fn source(path: &Path) -> Result<ImportSource, MigrationError> {
 fn import(
     arguments: &ImportArguments,
     cli_session: &CliSession,
-) -> Result<TransferSummary, TransferAbortError> {
+) -> Result<(TransferSummary, SourceDomains), TransferAbortError> {
     let sources = arguments.sources.iter().map(|path| source(path)).collect::<Result<_, _>>()?;
     let options = ImportOptions {
         uploads: arguments.uploads.clone(),
@@ -108,6 +111,9 @@ fn import(
 
     let mut summary = TransferSummary { report, ..TransferSummary::default() };
     let domains = domains(&spool, arguments, cli_session, &mut summary)?;
+    if !arguments.dry_run {
+        domains.check_served()?;
+    }
     let spool = Mutex::new(spool);
     let run = ImportRun::new(cli_session, &spool, summary, arguments.dry_run);
     let pending_groups = PendingGroups::default();
@@ -120,9 +126,11 @@ fn import(
         }
         run.import_owner(owner, domain)
     });
-    done.map_err(|TransferAbortError(cli_error)| CliError {
-        message: format!("{}\nrun the same command again to continue the import", cli_error.message),
-        ..cli_error
+    done.map_err(|TransferAbortError(mut cli_error)| {
+        if !arguments.dry_run {
+            cli_error.message += "\nrun the same command again to continue the import";
+        }
+        cli_error
     })?;
     let summary = run.into_summary();
     let has_files = summary.report.counts.contains_key("files");
@@ -130,7 +138,7 @@ fn import(
     if has_files {
         notes.push(note_on_links(&summary.report.link_origins));
     }
-    Ok(TransferSummary { settings: domains.missing_settings(), notes, ..summary })
+    Ok((TransferSummary { settings: domains.missing_settings(), notes, ..summary }, domains))
 }
 
 /// Says which host name and port must lead to this server, so that the links of imported files work.
@@ -180,12 +188,7 @@ fn domains(
             format!("--skip {domain} has no effect: the sources have no such domain; check the spelling");
         cli_session.output.print_warning(&text, None);
     }
-    if arguments.dry_run || domains.unserved().is_empty() {
-        return Ok(domains);
-    }
-    let settings = domains.unserved().join("\n  ");
-    let message = format!("nothing was imported. Exclude a domain with --skip, or configure:\n  {settings}");
-    Err(CliError::new(ControlErrorKind::Refused, message).into())
+    Ok(domains)
 }
 
 /// Returns the normal form of a domain. An invalid one stays as it is, so that `--skip` can name it.

@@ -18,10 +18,12 @@ use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_entities::DryRun;
 use stentor_entity_core::transfer::{ImportWarning, owner_key};
 use stentor_import::{ImportSpool, MigrationReport, OwnerImportPlan};
+use stentor_jobs::groups::check_imported_group;
 use stentor_transfer::{
     CHUNK_BYTES, FileRequest, FileResponse, ImportBatch, ImportManifest, ImportProgress, TransferOwner,
     TransferRecord, TransferRecordKind,
 };
+use stentor_xmpp::BareJid;
 
 use super::domains::SourceDomain;
 use super::renewal::{IN_USE, IncrementalImport, OwnerDiff, USED};
@@ -211,6 +213,13 @@ impl<'a> ImportRun<'a> {
                     .report
                     .record_omitted(owner, if import.is_some() { IN_USE } else { exists });
                 return Ok(false);
+            }
+            if self.is_dry_run
+                && let (TransferOwner::Group(address), [TransferRecord::Group(group)]) =
+                    (owner, &written.batch.pieces[..])
+                && let Ok(address) = BareJid::parse(address)
+            {
+                check_imported_group(&address, group).map_err(CliError::from)?;
             }
             // Later warnings can depend on any record but an archived message.
             let is_archived = |record: &TransferRecord| matches!(record, TransferRecord::Message(message) if !message.is_waiting);
