@@ -54,9 +54,9 @@ pub fn libraries() -> Result<PathBuf, String> {
 
 /// Cargo's target folder, in which the running test program is.
 pub fn target_folder() -> Result<PathBuf, String> {
-    let tests = std::env::current_exe().map_err(|e| e.to_string())?;
-    let target = tests.ancestors().nth(3).ok_or("the tests are not in a target folder")?;
-    Ok(target.to_owned())
+    let mut folder = stentor_testkit::process::profile_folder()?;
+    folder.pop();
+    Ok(folder)
 }
 
 /// The command that starts the Python driver of a client, which needs these programs.

@@ -87,13 +87,18 @@ pub fn built_program(program: &str) -> Result<PathBuf, String> {
     if let Some(path) = std::env::var_os(format!("CARGO_BIN_EXE_{program}")) {
         return Ok(path.into());
     }
-    let tests = std::env::current_exe().map_err(|e| e.to_string())?;
-    let folder = tests.ancestors().nth(2).ok_or("the tests are not in a target folder")?;
-    let path = folder.join(program);
+    let path = profile_folder()?.join(program);
     if !path.is_file() {
         return Err(format!("{} is missing; run ./scripts/test, or cargo test --workspace", path.display()));
     }
     Ok(path)
+}
+
+/// Cargo's folder for the profile of the running test program, such as `target/ci`.
+pub fn profile_folder() -> Result<PathBuf, String> {
+    // The program is `build/PACKAGE/HASH/out/NAME` in that folder.
+    let tests = std::env::current_exe().map_err(|e| e.to_string())?;
+    Ok(tests.ancestors().nth(5).ok_or("the tests are not in a target folder")?.to_owned())
 }
 
 /// Runs `command` to its end and returns its output. An error contains the last lines of the output.
