@@ -6,6 +6,7 @@ use crate::ordered::fjall::{FjallTable, cleanup};
 use crate::ordered::{OrderedTable, RowChanges, TableView, salvage};
 use std::assert_matches;
 use std::collections::BTreeMap;
+use std::process::Command;
 
 const CURRENT: &str = "rows/keyspaces/1/current";
 const COPY: &str = "rows/keyspaces/1/manifest-copy";
@@ -203,6 +204,21 @@ fn manifest_with_any_flipped_byte_is_recovered_exactly_or_not_at_all() {
             let recovered = folder.recover_manifest().unwrap();
             assert!(recovered.is_none_or(|recovered| recovered == *whole), "byte {at}");
         }
+    }
+}
+
+#[test]
+fn manifest_of_an_earlier_lsm_tree_is_recovered() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/b306cb0/fjall.tar.gz");
+    let unpacked = Command::new("tar").args(["-xzf", archive, "-C"]).arg(folder.path()).status();
+    assert!(unpacked.unwrap().success());
+    let files = without(&read_files(&folder.path().join("store")), &[COPY]);
+    let path = manifest(&files, 1);
+    for damaged in [without(&files, &[CURRENT]), changed(&files, &path, |manifest| manifest[0] ^= 1)] {
+        let store = write_files(&damaged);
+        let recovered = KeyspaceFolder(store.path().join("rows/keyspaces/1")).recover_manifest().unwrap();
+        assert_eq!(recovered.as_ref(), files.get(Path::new(&path)));
     }
 }
 
