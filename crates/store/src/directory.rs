@@ -2,6 +2,7 @@
 
 use crate::backend::StoreError;
 use crate::format::{FormatLevelError, LevelNumbering, StoreFormat};
+#[cfg(any(feature = "fjall", feature = "sled"))]
 use crate::ordered::quarantine;
 use parking_lot::Mutex;
 use std::fs::{self, File, Permissions, TryLockError};
@@ -146,6 +147,7 @@ impl StoreDirectory {
 
     /// Empties the folder for the engine's files. An interrupted first start can leave some that the engine refuses.
     /// If the store has had rows, their loss is recorded.
+    #[cfg(any(feature = "fjall", feature = "sled"))]
     pub(crate) fn clear(&self) -> io::Result<()> {
         let files = self.files();
         let used = self.marker.directory.join(USED);
