@@ -30,10 +30,10 @@ fn main() {
     println!("cargo::rustc-env=STENTOR_OPT_LEVEL={}", env::var("OPT_LEVEL").unwrap_or_default());
 }
 
-/// Cargo's own variable only says `debug` or `release`. The name is in the folder `PROFILE/build/PACKAGE/out`.
+/// Cargo's own variable only says `debug` or `release`. The name is in the folder `PROFILE/build/PACKAGE/HASH/out`.
 fn profile() -> Option<String> {
     let folder = env::var("OUT_DIR").ok()?;
-    Some(Path::new(&folder).ancestors().nth(3)?.file_name()?.to_str()?.to_owned())
+    Some(Path::new(&folder).ancestors().nth(4)?.file_name()?.to_str()?.to_owned())
 }
 
 fn commit() -> Option<String> {

@@ -34,8 +34,10 @@ fn version_names_a_commit_of_the_sources() {
     };
     let version = printed(Path::new("."), &["version"]);
     assert_eq!(version.lines().next(), Some(concat!("stentor ", env!("CARGO_PKG_VERSION"))));
+    let folder = stentor_testkit::process::profile_folder().unwrap();
+    let profile = format!("(profile {})", folder.file_name().unwrap().display());
     assert!(
-        version.lines().any(|line| line.starts_with("optimised: ") && !line.ends_with(" )")),
+        version.lines().any(|line| line.starts_with("optimised: ") && line.ends_with(&profile)),
         "{version}"
     );
     let commit = version.lines().find_map(|line| line.strip_prefix("commit: "));
