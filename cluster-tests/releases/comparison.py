@@ -157,8 +157,8 @@ def report(sequence: Sequence, found: list[Difference], with_steps: bool) -> Non
             print(f"{at:4} {json.dumps(step)}", *lines, sep="\n       ", flush=True)
 
 
-def generate(commit: str, seed: int) -> Sequence:
-    return sequences.generate(seed, description.released()[commit])
+def generate(seed: int) -> Sequence:
+    return sequences.generate(seed, description.released())
 
 
 def compare(pair: Pair, first_seed: int, steps_min: int, shrunk_max: int) -> int:
@@ -169,7 +169,7 @@ def compare(pair: Pair, first_seed: int, steps_min: int, shrunk_max: int) -> int
         # A correction can end a comparison early, so a further round may be needed.
         while steps < steps_min:
             count = math.ceil((steps_min - steps) / STEPS_PER_SEQUENCE)
-            series = [generate(pair.commit, one) for one in range(seed, seed + count)]
+            series = [generate(one) for one in range(seed, seed + count)]
             seed += count
             verdicts = pool.map(lambda one: pair.judge(one, PLAYS_MAX), series)
             for sequence, verdict in zip(series, verdicts, strict=True):
@@ -195,7 +195,7 @@ def record(program: str, commit: str) -> None:
     for seed in range(10 * RECORDED_SEEDS):
         if seed % 4 != len(lines) % 4:
             continue
-        sequence = generate(commit, seed)
+        sequence = generate(seed)
         first, *others = (play(program, commit, sequence) for _ in range(RECORDING_PLAYS))
         if not any(differences(sequence, first, other) for other in others):
             lines.append(json.dumps({"commit": commit, "sequence": sequence, "results": first}) + "\n")

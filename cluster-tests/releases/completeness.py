@@ -16,8 +16,7 @@ EXEMPTIONS = [
      r"the account is removed, but not yet erased|"
      r"an interrupted attempt|\{from\} was not moved|the cluster member \{name\} does not respond)",
      "a part of the server has to fail at one moment within the operation"),
-    (r"^(0080e56|b306cb0|next release) > .* the warning: "
-     r"(unused invitations keep their old|the group \{group\} was deleted)",
+    (r"the warning: (unused invitations keep their old|the group \{group\} was deleted)",
      "they need a store of 0.3.0"),
     (r"the notice: Your offline storage was full, so PubSub notifications", "they have to wait for 30 days"),
     (r"the notice: \{count\} of the people whom you mentioned", "it needs 1,000 mentions that cannot be delivered"),

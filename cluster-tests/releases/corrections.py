@@ -1,7 +1,7 @@
 """The accepted differences from the previous release in generated sequences.
 
 A new key is no difference, and no sequence chooses a new option. So each entry corrects a wrong result, and quotes the
-rule that the result broke. Remove all entries after a release.
+rule that the result broke, or it changes a default, and quotes the changelog. Remove all entries after a release.
 """
 
 import json
@@ -11,13 +11,14 @@ from dataclasses import dataclass
 from string import Template
 from typing import Any
 
+from changelog import CHANGELOG, is_announced
 from session import Release
 
 
 @dataclass(frozen=True)
 class Correction:
     name: str
-    # A page of the previous release, or a specification.
+    # A page of the previous release, a specification, or "CHANGELOG.md" for a line under today's "Action needed".
     source: str
     quote: str
     # Patterns that steps must have matched in this order, up to the one that differs. In them, `$text` stands for what
@@ -45,6 +46,9 @@ CORRECTIONS: list[Correction] = []
 
 def misquoted(release: Release) -> Iterator[str]:
     for correction in CORRECTIONS:
-        is_page = correction.source.endswith(".md")
-        if is_page and correction.quote not in " ".join(release.read(correction.source).split()):
-            yield f"corrections.py: {correction.source} of {release.commit} does not say: {correction.quote}"
+        source, quote = correction.source, correction.quote
+        if source == CHANGELOG.name:
+            if not is_announced(quote):
+                yield f'corrections.py: "Action needed" in the changelog does not say: {quote}'
+        elif source.endswith(".md") and quote not in " ".join(release.read(source).split()):
+            yield f"corrections.py: {source} of {release.commit} does not say: {quote}"

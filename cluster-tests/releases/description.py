@@ -1,4 +1,4 @@
-"""Compares the OpenAPI file of a release with another one, by oasdiff."""
+"""Compares the OpenAPI file of the previous release with another one, by oasdiff."""
 
 import copy
 import json
@@ -13,7 +13,7 @@ from harness import ADMIN_SETTINGS, Server
 from samples import TOOLS
 from session import HERE, Session
 
-DESCRIPTIONS = HERE / "descriptions"
+RECORDING = HERE / "openapi.json"
 OASDIFF = TOOLS / "oasdiff/oasdiff"
 EVENTS = "/events"
 NEW_EVENT = re.compile(r" to the `events/items/?` response property `oneOf`")
@@ -25,34 +25,18 @@ def play(session: Session) -> None:
     session.results["file"] = Server(session.program, ADMIN_SETTINGS).description().decode()
 
 
-def released() -> dict[str, Any]:
-    """The file of each release, by its commit."""
-    return {file.stem: json.loads(file.read_text()) for file in sorted(DESCRIPTIONS.glob("*.json"))}
+def released() -> Any:
+    """The file of the previous release."""
+    return json.loads(RECORDING.read_text())
 
 
 def with_events_as_response(description: Any) -> Any:
     """To oasdiff, a webhook is a request, which may get new values. But a receiver reads it as it reads a response."""
-    if "webhooks" not in description:
-        return description
     content = description["webhooks"]["events"]["post"]["requestBody"]["content"]
     events = {"post": {"responses": {"200": {"description": "Events", "content": content}}}}
     webhooks = copy.deepcopy(description["webhooks"])
     del webhooks["events"]["post"]["requestBody"]
     return description | {"paths": description["paths"] | {EVENTS: events}, "webhooks": webhooks}
-
-
-def with_plain_enums(value: Any) -> Any:
-    """Early releases wrote a closed list as alternatives of one word each. To oasdiff, that is another type."""
-    if isinstance(value, list):
-        return [with_plain_enums(item) for item in value]
-    if not isinstance(value, dict):
-        return value
-    value = {key: with_plain_enums(item) for key, item in value.items()}
-    words = value.get("oneOf")
-    if isinstance(words, list) and all(isinstance(word.get("const"), str) for word in words):
-        del value["oneOf"]
-        return value | {"type": "string", "enum": [word["const"] for word in words]}
-    return value
 
 
 def is_breaking(change: dict[str, Any]) -> bool:
@@ -67,7 +51,7 @@ def breaks(old: Any, new: Any) -> list[str]:
     with tempfile.TemporaryDirectory() as folder:
         files = [Path(folder, "old.json"), Path(folder, "new.json")]
         for file, description in zip(files, [old, new], strict=True):
-            file.write_text(json.dumps(with_plain_enums(with_events_as_response(description))))
+            file.write_text(json.dumps(with_events_as_response(description)))
         flags = ["--format=json", "--allow-external-refs=false"]
         changes = subprocess.check_output([OASDIFF, "changelog", *flags, *files])
     return [f"{change.get('path', 'components')}: {change['text']} [{change['id']}]"

@@ -18,7 +18,7 @@ from harness import (
     start_backend,
     verdict,
 )
-from session import HERE, Release, Session
+from session import Release, Session
 
 BALL, MEETING = f"ball@rooms.{DOMAIN}", f"meeting-1@rooms.{DOMAIN}"
 JULIET, ROMEO = f"juliet@{DOMAIN}", f"romeo@{DOMAIN}"
@@ -31,10 +31,8 @@ SERVICE_RESPONSE = ('{"settings": {"roomname": "Ball"}, "muted_until": 170000000
 
 
 def scripts_of(release: Release) -> dict[str, str]:
-    """The release's examples, and the scripts that were written from its manual."""
-    examples = {name: release.read(name) for name in release.files(r"examples/scripts/.*\.luau")}
-    own = sorted((HERE / "scripts" / release.commit).glob("*.luau"))
-    return examples | {f"scripts/{file.name}": file.read_text() for file in own}
+    """The release's example scripts."""
+    return {name: release.read(name) for name in release.files(r"examples/scripts/.*\.luau")}
 
 
 def start(session: Session, text: str) -> Server:

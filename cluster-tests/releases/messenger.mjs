@@ -22,11 +22,9 @@ Object.assign(globalThis, {
   localStorage: {},
   fetch: (path) => fetchOutside(`${ORIGIN}/${path}`, { headers: { cookie } }),
 });
-const { Account, fetchSession } = await import(`${folder}/public/account.js`);
+const { Account } = await import(`${folder}/public/account.js`);
 
-/** Up to 0.3.0, the file fetched the session, and found the library by itself. */
 async function accountOptions() {
-  if (fetchSession) return fetchSession();
   const { name, domain, websocket, token } = await (await fetch("session")).json();
   const address = `${name}@${domain}`;
   return { library: globalThis.XMPP, websocket, address, device: crypto.randomUUID(), getToken: async () => token };

@@ -120,8 +120,7 @@ def full_queues(tour: Tour, romeo: Person) -> None:
     tour.do("room.create", room=room("full"), owner=JULIET)
     tour.do("room.affiliate", room=room("full"), person=at("notices"), affiliation="member")
     wait("the refusal", lambda: at("notices") in str(tour.do("status")["concerns"]))
-    if "message.refused" in event_types(tour.session.release):
-        tour.do("message.send", from_=at("abuse"), to=at("notices"), text="Hello")
+    tour.do("message.send", from_=at("abuse"), to=at("notices"), text="Hello")
     expect(tour, "dropped notices", Person(tour.server, "notices"), "notices from the server", is_alone=False)
 
     tour.do("node.create", jid=ROMEO, node="durable", options=["notification_type=normal"])
@@ -181,7 +180,7 @@ def play(session: Session) -> None:
     requests = start_backend("")
     kinds = event_types(session.release)
     tour = Tour(session, f"""
-{"device_offline_seconds = 1" if "device.offline" in kinds else ""}
+device_offline_seconds = 1
 [host.contact]
 abuse = ["xmpp:{at("abuse")}"]
 

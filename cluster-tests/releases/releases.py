@@ -1,12 +1,11 @@
-"""Runs the programs that were written for each release against this server, and compares the meaning of the results.
+"""Runs the programs that were written for the previous release against this server, and compares what the results mean.
 
-    releases.py check PROGRAM [PATTERN]    plays the sessions whose commit and name match the pattern
-    releases.py describe PROGRAM           compares the program's OpenAPI file with those of the releases
-    releases.py replay PROGRAM             plays the generated sequences that the previous release has recorded
+    releases.py check PROGRAM [PATTERN]    plays the sessions whose name matches the pattern
+    releases.py describe PROGRAM           compares the program's OpenAPI file with that of the release
+    releases.py replay PROGRAM             plays the generated sequences that the release has recorded
     releases.py complete PROGRAM           names the operations, events, warnings and notices that no session reaches
-    releases.py record PROGRAM COMMIT [PATTERN]
-                                           records the sessions of a release with its own program
-    releases.py install                    installs the packages of the releases' examples
+    releases.py record PROGRAM [PATTERN]   replaces the recordings with those of the release's own program
+    releases.py install                    installs the packages of the release's examples
 """
 
 import functools
@@ -33,13 +32,14 @@ import result_warnings
 import samples
 import stanzas
 from isolation import CONCURRENCY, has_namespaces, run_isolated
-from session import RECORDINGS, NextRelease, Release, Session, git, has_history, previous_release
+from session import HERE, NextRelease, Release, Session, has_history, previous_release
 from verdict import conclude, unexplained
 
 # isort: split
 import sequences
 
-# Together, these sessions reach everything. They were written for 0.3.0.
+RECORDING = HERE / "sessions.jsonl"
+# Together, these sessions reach everything.
 TOURS = {
     "operations": operations.play,
     "warnings": result_warnings.play,
@@ -52,8 +52,6 @@ TOURS = {
 }
 # The label of the line that has what a session has reached.
 REACHED = "reached"
-# The commits that serve no OpenAPI file.
-WITHOUT_API = ["f09b3d7", "2da2d77"]
 
 
 def sessions_of(release: Release) -> dict[str, Callable[[Session], None]]:
@@ -62,14 +60,11 @@ def sessions_of(release: Release) -> dict[str, Callable[[Session], None]]:
         "commands": commands.play_own,
         "manual": functools.partial(commands.play_manual, is_json=False),
         "manual with --json": functools.partial(commands.play_manual, is_json=True),
+        "backend": backends.play,
+        "tutorial": samples.play_tutorial,
+        "messenger": samples.play_messenger,
+        **TOURS,
     }
-    for name, file, play in [("backend", "docs/webhooks.md", backends.play),
-                             ("tutorial", samples.TUTORIAL, samples.play_tutorial),
-                             ("messenger", f"{samples.MESSENGER}/start", samples.play_messenger)]:
-        if release.files(file):
-            sessions[name] = play
-    if release.files("docs/spreadsheet.md"):
-        sessions |= TOURS
     return sessions | {name: functools.partial(hooks.play, text=text)
                        for name, text in hooks.scripts_of(release).items()}
 
@@ -96,14 +91,15 @@ def description_of(program: str, commit: str | None = None) -> str:
     return play_isolated(commit=commit, name="description", program=program)["results"]["file"]
 
 
-def record(program: str, commit: str, pattern: str = "") -> None:
+def record(program: str, pattern: str = "") -> None:
     """Each session is played twice, so that what is random shows."""
+    commit = previous_release()
     release = Release(commit)
     samples.install(release)
 
     def record_one(name: str) -> dict[str, Any]:
         if not re.search(pattern, name):
-            return recordings().get((commit, name), {})
+            return recordings().get(name, {})
         first, second = (play_isolated(commit=commit, name=name, program=program) for _ in range(2))
         one, other = first["results"], second["results"]
         if any(one[label] != other[label] for label in one if label.startswith("all ")):
@@ -115,40 +111,34 @@ def record(program: str, commit: str, pattern: str = "") -> None:
         lines = [json.dumps([name, label, result], sort_keys=True) + "\n"
                  for name, results in zip(names, pool.map(record_one, names), strict=True)
                  for label, result in results.items()]
-    (RECORDINGS / f"{commit}.jsonl").write_text("".join(lines))
+    RECORDING.write_text("".join(lines))
     print(f"recorded {len(lines)} results of {len(names)} sessions")
-    if commit not in WITHOUT_API:
-        (description.DESCRIPTIONS / f"{commit}.json").write_text(description_of(program, commit) + "\n")
-    if commit == previous_release() and re.search(pattern, "sequences"):
+    description.RECORDING.write_text(description_of(program, commit) + "\n")
+    if re.search(pattern, "sequences"):
         comparison.record(program, commit)
 
 
-def recordings() -> dict[tuple[str, str], dict[str, Any]]:
-    """The results of each session, by its commit and name."""
-    sessions: dict[tuple[str, str], dict[str, Any]] = {}
-    for file in sorted(RECORDINGS.glob("*.jsonl")):
-        for line in file.read_text().splitlines():
-            name, label, result = json.loads(line)
-            sessions.setdefault((file.stem, name), {})[label] = result
+def recordings() -> dict[str, dict[str, Any]]:
+    """The results of each session, by its name."""
+    sessions: dict[str, dict[str, Any]] = {}
+    for line in RECORDING.read_text().splitlines():
+        name, label, result = json.loads(line)
+        sessions.setdefault(name, {})[label] = result
     return sessions
 
 
 def describe(program: str) -> None:
-    current, released = json.loads(description_of(program)), description.released()
-    breaks = [f"{commit} > {line}" for commit, old in released.items() for line in description.breaks(old, current)]
-    commits = {commit for commit, _ in recordings()} - {*released, *WITHOUT_API}
-    conclude([*unexplained(breaks, accepted.DESCRIPTIONS, "accepted.py"), *description.misjudged_plants(current),
-              *(f"{commit}: its OpenAPI file is not recorded" for commit in commits)])
+    current = json.loads(description_of(program))
+    breaks = description.breaks(description.released(), current)
+    conclude([*unexplained(breaks, accepted.DESCRIPTIONS, "accepted.py"), *description.misjudged_plants(current)])
 
 
 def complete(program: str) -> None:
-    """A release's recording must have all that the release has, and today's sessions all that the program has."""
-    lines = []
-    for commit, released in description.released().items():
-        if TOURS.keys() <= sessions_of(Release(commit)).keys():
-            reached = [one for name in TOURS for one in recordings().get((commit, name), {}).get(REACHED, [])]
-            missing = completeness.unreached(Release(commit), released, reached)
-            lines += [f"{commit} > no recorded session has the {line}" for line in missing]
+    """The recording must have all that its release has, and today's sessions all that the program has."""
+    recorded = recordings()
+    reached = [one for name in TOURS for one in recorded.get(name, {}).get(REACHED, [])]
+    missing = completeness.unreached(Release(previous_release()), description.released(), reached)
+    lines = [f"previous release > no recorded session has the {line}" for line in missing]
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         played = pool.map(lambda name: play_isolated(commit=None, name=name, program=program), TOURS)
         reached = [one for session in played for one in session[REACHED]]
@@ -162,11 +152,11 @@ def complete(program: str) -> None:
 
 
 def check(program: str, pattern: str = "") -> None:
-    recorded = {key: results for key, results in recordings().items() if re.search(pattern, " > ".join(key))}
+    recorded = {name: results for name, results in recordings().items() if re.search(pattern, name)}
 
-    def differences_of(key: tuple[str, str]) -> list[str]:
-        job = {"commit": key[0], "name": key[1], "program": program, "recorded": recorded[key]}
-        recorded[key].pop(REACHED, None)
+    def differences_of(name: str) -> list[str]:
+        job = {"commit": previous_release(), "name": name, "program": program, "recorded": recorded[name]}
+        recorded[name].pop(REACHED, None)
         unchanged = play_isolated(**job)
         if not unchanged["is_named_by_check"]:
             return unchanged["differences"]
@@ -180,24 +170,23 @@ def check(program: str, pattern: str = "") -> None:
             failed += bool(unexpected)
             print(*unexpected, sep="\n", end="\n" if unexpected else "", flush=True)
     unused = [] if pattern else [one for one in accepted.PATTERNS if not any(re.search(one, line) for line in found)]
-    for one in unused:
-        print(f"accepted.py: no difference matches {one}")
-    print(f"{len(recorded) - failed} passed, {failed + len(unused)} failed, 0 skipped")
-    sys.exit(bool(failed or unused or not recorded))
+    wrong_entries = [*(f"accepted.py: no difference matches {one}" for one in unused), *accepted.misquoted()]
+    for line in wrong_entries:
+        print(line)
+    print(f"{len(recorded) - failed} passed, {failed + len(wrong_entries)} failed, 0 skipped")
+    sys.exit(bool(failed or wrong_entries or not recorded))
 
 
 def main() -> None:
     match sys.argv[1:]:
         case ["play"]:
             play_here(json.load(sys.stdin))
-        case ["record", program, commit, *pattern]:
-            record(os.path.abspath(program), git("rev-parse", "--verify", f"{commit}^{{commit}}").decode()[:7],
-                   *pattern)
+        case ["record", program, *pattern]:
+            record(os.path.abspath(program), *pattern)
         case ["install" | "check" | "replay" | "describe" | "complete", *_] if not has_history():
-            print("not applicable: these sources lack the commits of the releases")
+            print("not applicable: these sources lack the commit of the previous release")
         case ["install"]:
-            for file in RECORDINGS.glob("*.jsonl"):
-                samples.install(Release(file.stem))
+            samples.install(Release(previous_release()))
         case ["check" | "replay" | "describe" | "complete", *_] if not has_namespaces():
             print("not applicable: this machine allows no namespaces")
         case ["check", program, *pattern]:

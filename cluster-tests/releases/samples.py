@@ -16,7 +16,7 @@ TUTORIAL, MESSENGER = "docs/integrate.md", "examples/messenger"
 
 
 def tools_for(text: str) -> Path:
-    """Releases that need the same packages share them."""
+    """A folder that is installed anew only if the list of packages changes."""
     return TOOLS / hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
@@ -26,19 +26,18 @@ def python_packages(release: Release) -> str:
 
 def install(release: Release) -> None:
     """Installs the packages of the examples. The sessions run without a network."""
-    if release.files(TUTORIAL) and not (folder := tools_for(python_packages(release)) / "installed").exists():
+    if not (folder := tools_for(python_packages(release)) / "installed").exists():
         subprocess.run([sys.executable, "-m", "venv", "--clear", folder.parent], check=True)
         pip = [folder.parent / "bin/pip", "install", "--quiet", "--disable-pip-version-check"]
         subprocess.run([*pip, *python_packages(release).split()], check=True)
         folder.touch()
-    if release.files(f"{MESSENGER}/package-lock.json"):
-        folder = tools_for(release.read(f"{MESSENGER}/package-lock.json"))
-        if not (folder / "installed").exists():
-            folder.mkdir(parents=True, exist_ok=True)
-            for name in ["package.json", "package-lock.json"]:
-                (folder / name).write_text(release.read(f"{MESSENGER}/{name}"))
-            subprocess.run(["npm", "ci", "--silent", "--ignore-scripts", "--no-audit"], cwd=folder, check=True)
-            (folder / "installed").touch()
+    folder = tools_for(release.read(f"{MESSENGER}/package-lock.json"))
+    if not (folder / "installed").exists():
+        folder.mkdir(parents=True, exist_ok=True)
+        for name in ["package.json", "package-lock.json"]:
+            (folder / name).write_text(release.read(f"{MESSENGER}/{name}"))
+        subprocess.run(["npm", "ci", "--silent", "--ignore-scripts", "--no-audit"], cwd=folder, check=True)
+        (folder / "installed").touch()
 
 
 def run(session: Session, command: list[str | Path]) -> subprocess.CompletedProcess[str]:

@@ -1,4 +1,4 @@
-"""A session that is recorded with one release, or is played again with another program."""
+"""A session that is recorded with the previous release, or is played again with another program."""
 
 import io
 import json
@@ -16,13 +16,11 @@ from accepted import is_accepted
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-RECORDINGS = HERE / "recordings"
 sys.path.append(str(HERE.parent / "sessions"))
 # It only catches a hang, or something that never arrives.
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.1
-# A recording cannot know what to wait for, and early releases promise no order. So it pauses after each step, and at
-# the end.
+# A recording cannot know what to wait for. So it pauses after each step, and at the end.
 STEP_PAUSE_SECONDS, FINAL_PAUSE_SECONDS = 0.1, 3
 
 
@@ -35,9 +33,9 @@ def git(*arguments: str) -> bytes:
 
 
 def has_history() -> bool:
-    """True if these sources have the commits of all releases."""
+    """True if these sources have the commit of the previous release."""
     try:
-        git("rev-parse", "--quiet", *(f"{file.stem}^{{commit}}" for file in RECORDINGS.glob("*.jsonl")))
+        git("rev-parse", "--quiet", f"{previous_release()}^{{commit}}")
     except (OSError, subprocess.CalledProcessError):
         return False
     return True
@@ -153,7 +151,7 @@ class Session:
     def differences_of(self, label: str) -> Iterator[str]:
         if self.recorded is None:
             return
-        path = f"{self.release.commit} > {self.name}{', declared' if self.declaration else ''} > {label}"
+        path = f"{self.name}{', declared' if self.declaration else ''} > {label}"
         if label not in self.results:
             yield f"{path}: was not played"
         elif label.startswith("all "):

@@ -103,9 +103,8 @@ def play(session: Session) -> None:
 
     people["romeo"].write(JULIET, "Hello")
     send_all(REQUESTS)
-    if session.release.files("docs/rooms.md"):
-        session.step("create a room", lambda: people["juliet"].enter(ROOM, "Juliet"))
-        people["juliet"].write(ROOM, "Hello")
-        session.step("take a nickname", lambda: people["romeo"].enter(ROOM, "Juliet"))
-        send_all(ROOM_REQUESTS)
-        session.step("enter without the right", lambda: people["romeo"].enter(ROOM, "Romeo"))
+    session.step("create a room", lambda: people["juliet"].enter(ROOM, "Juliet"))
+    people["juliet"].write(ROOM, "Hello")
+    session.step("take a nickname", lambda: people["romeo"].enter(ROOM, "Juliet"))
+    send_all(ROOM_REQUESTS)
+    session.step("enter without the right", lambda: people["romeo"].enter(ROOM, "Romeo"))

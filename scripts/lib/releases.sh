@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The programs of earlier releases. To be sourced after need.sh.
 
-# The commit of the release from which the trials upgrade.
+# The commit of the release from which the trials upgrade, and with which cluster-tests/releases compares.
 # shellcheck disable=SC2034 # The trials read it.
 readonly PREVIOUS=b306cb0c84edc3ec822c1924f044d5e99ed4db57
 

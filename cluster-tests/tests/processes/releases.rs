@@ -1,4 +1,4 @@
-//! The programs that were written for each release work with this server. The driver is `releases/releases.py`.
+//! The programs that were written for the previous release work with this server. The driver is `releases/releases.py`.
 
 use crate::cpu_lock;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn verdict(command: &mut Command) -> Result<(bool, String), String> {
 
 #[test]
 #[ignore = "needs released examples, OpenLDAP, PostgreSQL"]
-fn programs_of_each_release_keep_their_meaning() -> Result<(), String> {
+fn programs_of_the_previous_release_keep_their_meaning() -> Result<(), String> {
     let (agrees, report) = drive("check", &[], "")?;
     println!("{report}");
     assert!(agrees, "repair each difference, or give its reason in cluster-tests/releases/accepted.py");
@@ -47,7 +47,7 @@ fn generated_sequences_have_the_results_of_the_previous_release() -> Result<(), 
     println!("{report}");
     assert!(
         agrees,
-        "repair each difference, or quote the broken rule in cluster-tests/releases/corrections.py"
+        "repair each difference, or quote the broken rule or the changelog in cluster-tests/releases/corrections.py"
     );
     Ok(())
 }
@@ -65,7 +65,7 @@ fn cost_of_each_operation_follows_what_it_touches() -> Result<(), String> {
 /// The driver also plants changes in the description, and fails if the comparison misjudges one.
 #[test]
 #[ignore = "needs released examples, oasdiff"]
-fn api_description_is_compatible_with_the_released_ones() -> Result<(), String> {
+fn api_description_is_compatible_with_the_released_one() -> Result<(), String> {
     let (agrees, report) = drive("describe", &[], "")?;
     println!("{report}");
     assert!(agrees, "repair each difference, or give its reason in cluster-tests/releases/accepted.py");
@@ -85,11 +85,11 @@ fn sessions_reach_each_operation_event_warning_and_notice() -> Result<(), String
 #[ignore = "needs released examples"]
 fn planted_changes_of_meaning_are_found() -> Result<(), String> {
     for (planted, session, expected) in [
-        ("CHANGE_A_HOOK_FIELD", "06ba523 > scripts/no-plain", "login of juliet"),
-        ("CHANGE_AN_EVENT", "847f005 > backend", r#""message_id": "<string>""#),
-        ("CHANGE_AN_API_STATUS", "f7c30a5 > backend", "add an account again > status: was 409, is 422"),
-        ("CHANGE_AN_EXIT_CODE", "f09b3d7 > commands", "exit code: was 4, is 1"),
-        ("CHANGE_A_STANZA_ERROR", "2da2d77 > stanzas", r#"was "registration-required", is "forbidden""#),
+        ("CHANGE_A_HOOK_FIELD", "examples/scripts/office", "login of nurse"),
+        ("CHANGE_AN_EVENT", "backend", r#""message_id": "<string>""#),
+        ("CHANGE_AN_API_STATUS", "backend", "add an account again > status: was 409, is 422"),
+        ("CHANGE_AN_EXIT_CODE", "commands", "exit code: was 4, is 1"),
+        ("CHANGE_A_STANZA_ERROR", "stanzas", r#"was "registration-required", is "forbidden""#),
     ] {
         let (agrees, report) = drive("check", &[session], planted)?;
         if report.starts_with("not applicable") {

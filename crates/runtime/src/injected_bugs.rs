@@ -1,5 +1,5 @@
 //! Enables an injected bug in a real process, to prove that the chaos tool finds it (`scripts/test.d/planted`), or the
-//! test of earlier releases' programs (`cluster-tests/releases/`).
+//! test of the previous release's programs (`cluster-tests/releases/`).
 //!
 //! The variable `STENTOR_PLANTED` names the bug. Only a program that was compiled for the tests reads it: that needs
 //! the feature `planted` and debug assertions, and a release has neither.
@@ -89,7 +89,7 @@ pub(crate) fn corrupt_event(mut event: EntityEvent) -> Option<EntityEvent> {
             replace(&mut forward.stanza, r#""message_id":null"#, r#""message_id":"""#)
         }
         EntityEvent::Command(_, EntityCommand::Request(request)) if is_planted("CHANGE_A_HOOK_FIELD") => {
-            replace(request, "'SCRAM", "'scram")
+            replace(request, "'127.0.0.1'", "'192.0.2.1'")
         }
         _ => {}
     }
