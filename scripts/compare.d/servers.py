@@ -265,8 +265,12 @@ class Stentor(Server):
     is_compared = True
 
     def configure(self):
+        more = self.more
+        # The first backup would run during the measurement.
+        if "[backups]" not in more and can_disable_backups(self.options.stentor):
+            more += "\n" + NO_BACKUPS
         self.fill("stentor.toml", self.folder / "stentor.toml", KEEP=self.keep, ARCHIVE=self.archive, WEB=self.web,
-                  FEDERATION=self.federation, LIMITS=self.limits, MORE=self.more)
+                  FEDERATION=self.federation, LIMITS=self.limits, MORE=more)
 
     def command(self):
         return [self.options.stentor, "serve", "--config", str(self.folder / "stentor.toml")]
@@ -338,16 +342,31 @@ class StentorThreads(Stentor):
     is_compared = False
 
 
+NO_BACKUPS = "[backups]\nenabled = false\n"
+BACKUP_VERSIONS = re.compile(r"1 to (\d+) are (?:known|supported)")
+
+
+def refusal_of_later_backup(program: str, settings: str = "") -> str:
+    """The error of a `stentor` that is asked to restore a backup of a later version. Wrong settings are refused first."""
+    with tempfile.TemporaryDirectory() as folder:
+        config, backup = Path(folder, "stentor.toml"), Path(folder, "backup")
+        config.write_text(f'data = "{folder}/data"\n[[host]]\ndomain = "{DOMAIN}"\n{settings}')
+        backup.write_text('{"stentor_export": 9999}\n')
+        command = [program, "restore", str(backup), "--config", str(config)]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+
+@functools.cache
+def can_disable_backups(program: str) -> bool:
+    """False for a `stentor` that lacks the setting. It makes no backups by default."""
+    return bool(BACKUP_VERSIONS.search(refusal_of_later_backup(program, NO_BACKUPS)))
+
+
 @functools.cache
 def newest_backup_version(program: str) -> int:
     """The newest version of backups that a `stentor` restores. It names that version when it refuses a later one."""
-    with tempfile.TemporaryDirectory() as folder:
-        config, backup = Path(folder, "stentor.toml"), Path(folder, "backup")
-        config.write_text(f'data = "{folder}/data"\n[[host]]\ndomain = "{DOMAIN}"\n')
-        backup.write_text('{"stentor_export": 9999}\n')
-        command = [program, "restore", str(backup), "--config", str(config)]
-        error = subprocess.run(command, capture_output=True, text=True, check=False).stderr
-    versions = re.search(r"1 to (\d+) are (?:known|supported)", error)
+    error = refusal_of_later_backup(program)
+    versions = BACKUP_VERSIONS.search(error)
     if not versions:
         sys.exit(f"{program} does not say which versions of backups it restores: {error}")
     return int(versions[1])
