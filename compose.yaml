@@ -12,7 +12,7 @@ services:
     pull_policy: never
     environment:
       STENTOR_DOMAIN: example.org
-      # A new container makes nightly backups. For one from 0.3.0 or earlier, remove the # from this line.
+      # With an external database, remove the # from this line to get nightly backups.
       #STENTOR__BACKUPS__FOLDER: /var/backups/stentor
       # For the console and the API on this machine, remove the # from these two lines, and from the last port.
       #STENTOR__ADMIN__LISTEN: '["0.0.0.0:5281"]'

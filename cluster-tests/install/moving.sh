@@ -27,9 +27,8 @@ link=$(chat share)
 chat fetch "$link"
 
 cp /etc/stentor/stentor.toml unmoved.toml
-step "migrate.md: the dry run prints the settings of the page"
+step "migrate.md: the dry run prints the address of the old links"
 stentor import --dry-run /var/lib/prosody | tee planned
-grep --fixed-strings "$(fenced ini migrate.md | grep -o 'mechanisms = .*')" planned
 grep --fixed-strings 'begin with https://share.example.org:5281.' planned
 configure migrate.md "Run the import, step by step"
 systemctl restart stentor

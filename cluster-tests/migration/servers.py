@@ -276,7 +276,6 @@ class Stentor(Server):
             certificate = "cert.pem"
             key = "key.pem"
             rooms_domain = "conference.{DOMAIN}"
-            mechanisms = ["SCRAM-SHA-1"]
             [listen]
             c2s = ["127.0.0.1:{self.port}"]
             c2s_tls = []

@@ -203,17 +203,13 @@ def upgrade_keeps_messages_and_settings(trial: Trial) -> None:
     stentor("cluster upgrade finish")
 
 
-def old_container_makes_backups_once_asked() -> None:
+def old_container_makes_backups() -> None:
     # A container that first started with 0.3.0 has no folder for backups in its settings.
     shell("docker compose exec server sed -i '\\|^folder = ./var/backups/|d' /var/lib/stentor/stentor.toml")
-    stentor("reload")
     shell("docker compose exec server find /var/backups/stentor -mindepth 1 -delete")
     shell("docker compose down")
     start()
-    assert shell("docker compose exec server ls /var/backups/stentor") == ""
-    uncomment("STENTOR__BACKUPS__FOLDER")
-    start()
-    wait_for("the first backup", backups)
+    assert wait_for("the first backup", backups)[0]["path"].startswith("/var/backups/stentor/")
     remove_all()
 
 
@@ -318,7 +314,7 @@ with Trial() as trial:
         start_podman(trial)
     trial.step(cluster_builds_once_and_survives_a_member, trial)
     trial.step(upgrade_keeps_messages_and_settings, trial)
-    trial.step(old_container_makes_backups_once_asked)
+    trial.step(old_container_makes_backups)
     trial.step(image_is_built_once_and_never_pulled)
     trial.step(new_container_makes_a_backup_and_has_no_console)
     trial.step(log_keeps_its_end_within_the_limit_of_the_page)

@@ -79,7 +79,7 @@ fn console_admin_tasks_and_account_self_service_work() {
     let [web, admin] = [(); 2].map(|()| free_address().expect("a free port"));
     let settings = format!(
         "[web]\nlisten = ['{web}']\npublic_url = 'https://{web}'\naccount = true\nname = 'Verona Club'\n\
-         terms_url = 'https://example.org/terms'\n[admin]\nlisten = ['{admin}']\nundo_delete_days = 30\n"
+         terms_url = 'https://example.org/terms'\n[admin]\nlisten = ['{admin}']\n"
     );
     let server = StandaloneServer::with(&settings).expect("it runs");
     for name in ["juliet", "romeo"] {

@@ -10,10 +10,12 @@ use stentor_entity_core::scripts::ScriptAction;
 use stentor_jobs::webhooks::DueScriptAction;
 use stentor_runtime::CallHandler;
 use stentor_xml::ElementBuilder;
-use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaKind, is_guest, ns};
+use stentor_xmpp::{BareJid, Jid, MessageType, Stanza, StanzaCondition, StanzaKind, is_guest, ns};
 use tokio::runtime::Handle;
 
+use crate::inputs::AccountJid;
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
+use crate::operations::user_trash::Trash;
 use crate::submit::{IdempotentRequest, set_default_idempotency_key};
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult, ad_hoc};
 
@@ -38,6 +40,9 @@ impl AdminContext {
             _ if request.has_child("query", ns::BYTESTREAMS) => {
                 runtime.spawn(context.clone().handle_proxy_request(request));
             }
+            (_, Some(account)) if request.has_child("query", ns::REGISTER) => {
+                runtime.spawn(context.clone().delete_for_client(account.to_bare(), request.clone()));
+            }
             (_, Some(account)) if NameChangeNotice::is_in(&request) => {
                 context.name_index.push(account.to_bare())
             }
@@ -50,6 +55,19 @@ impl AdminContext {
             }
             _ => commands(request),
         })
+    }
+
+    /// Deletes an account at the request of its client. The account itself responds if that succeeds.
+    async fn delete_for_client(self, account: BareJid, request: Stanza) {
+        let trash = Trash { accounts: vec![AccountJid(account.clone())], force: false };
+        let Err(error) = self.call(&Caller::owner(&account), trash).await else { return };
+        let condition = match error.kind {
+            ControlErrorKind::Forbidden => StanzaCondition::NotAllowed,
+            _ => StanzaCondition::InternalServerError,
+        };
+        if let Some(response) = request.error_reply(condition.into()) {
+            self.administration.respond_to_call(response);
+        }
     }
 
     async fn handle_proxy_request(self, request: Stanza) {

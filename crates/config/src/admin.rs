@@ -19,7 +19,8 @@ pub struct AdminConfig {
     pub console: bool,
     /// True if an account needs two-factor authentication (2FA) to use its role.
     pub second_factor_required: bool,
-    /// The days for which a deletion in the console or on the account page can be undone. Zero erases at once.
+    /// The days for which a deletion in the console, on the account page or in an app can be undone. Zero erases
+    /// at once.
     pub undo_delete_days: u64,
     /// The URL that browsers use, if a proxy or a load balancer is in front of the port.
     pub public_url: Option<String>,
@@ -36,7 +37,7 @@ impl Default for AdminConfig {
             api: true,
             console: true,
             second_factor_required: false,
-            undo_delete_days: 0,
+            undo_delete_days: 30,
             public_url: None,
             proxies: Vec::new(),
             requests_per_second_max: 200,

@@ -1,6 +1,6 @@
 //! `[auth]`: how clients prove who they are (RFC 6120 6).
 
-use super::rule::{ChoiceRule, IntegerRule, ListSettingRule};
+use super::rule::{ChoiceRule, IntegerRule, ListSettingRule, OptionalRule};
 use super::setting::{ConfigSection, FieldBinding, SettingSpec, live};
 
 /// A SASL mechanism; SCRAM stands for its `-PLUS` variant too.
@@ -23,6 +23,11 @@ impl MechanismSetting {
     pub fn name(self) -> &'static str {
         MECHANISMS.iter().find(|(_, mechanism)| *mechanism == self).map_or("", |(name, _)| name)
     }
+
+    /// True if it checks a password.
+    pub(super) fn uses_password(self) -> bool {
+        self != Self::External
+    }
 }
 
 pub(super) const MECHANISMS: &[(&str, MechanismSetting)] = &[
@@ -40,8 +45,8 @@ pub struct AuthConfig {
     pub mechanisms: Vec<MechanismSetting>,
     /// The number of PBKDF2 iterations for new passwords.
     pub scram_iterations: u64,
-    /// The minimum length of a new password, in characters. 0 means no minimum.
-    pub password_length_min: u64,
+    /// The minimum length of a new password, in characters. Without it, only the passwords that users choose have one.
+    pub password_length_min: Option<u64>,
     /// The number of failed logins after which the server closes a stream.
     pub attempts_max: u64,
 }
@@ -59,7 +64,7 @@ impl Default for AuthConfig {
                 MechanismSetting::ScramSha1,
             ],
             scram_iterations: 10_000,
-            password_length_min: 0,
+            password_length_min: None,
             attempts_max: 5,
         }
     }
@@ -86,7 +91,7 @@ impl ConfigSection for AuthConfig {
             "password_length_min",
             &FieldBinding(
                 |config: &mut Self| &mut config.password_length_min,
-                IntegerRule { min: 0, max: 128, unit: "characters" },
+                OptionalRule(IntegerRule { min: 0, max: 128, unit: "characters" }),
             ),
         ),
         // RFC 6120 6.4.5 recommends two to five.

@@ -1,5 +1,6 @@
 //! `[[host]]`: a domain that is served.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use stentor_entity_core::{HostProfile, NodeCreators, RoomCreators};
@@ -15,7 +16,7 @@ use super::setting::{
     ConfigDiff, ConfigReader, ConfigSection, FieldBinding, ReloadMode, SectionRule, SettingChange,
     SettingInfo, SettingSpec, SettingValue, ValueRule, add_named_values, join, live, restart,
 };
-use super::tree::{ConfigNode, ConfigValue};
+use super::tree::{ConfigNode, ConfigTable, ConfigValue};
 use super::upload::UploadConfig;
 use crate::limits::{CRLS_MAX, HOSTS_MAX};
 
@@ -123,7 +124,7 @@ impl Default for HostConfig {
             sealed: false,
             direct_chats: true,
             anonymous: false,
-            refuse_lookalikes: false,
+            refuse_lookalikes: true,
             removed_name_days: 36_500,
             mechanisms: Vec::new(),
             login: LoginSettings::default(),
@@ -251,16 +252,38 @@ impl ConfigSection for HostConfig {
         live("upload", &FieldBinding(|host: &mut Self| &mut host.upload, SectionRule)),
     ];
     const REQUIRED: &'static [&'static str] = &["domain"];
+
+    fn apply_dependent_defaults(&mut self, table: &ConfigTable) {
+        if table.node(&["upload", "keep_days"]).is_none() {
+            self.upload.keep_days = self.default_keep_days();
+        }
+    }
 }
 
 impl HostConfig {
     /// The login mechanisms that it offers: its own, or those of all hosts. A login provider needs the password itself,
     /// because only stored passwords have keys for SCRAM.
-    pub fn effective_mechanisms<'a>(&'a self, auth: &'a AuthConfig) -> &'a [MechanismSetting] {
+    ///
+    /// `keyless` names the mechanisms for which imported accounts have no keys. They are left out of those of all hosts,
+    /// unless nobody could log in with a password then.
+    pub fn effective_mechanisms(
+        &self,
+        auth: &AuthConfig,
+        keyless: &BTreeSet<String>,
+    ) -> Vec<MechanismSetting> {
         if self.login.has_provider() {
-            return &[MechanismSetting::Plain];
+            return vec![MechanismSetting::Plain];
         }
-        if self.mechanisms.is_empty() { &auth.mechanisms } else { &self.mechanisms }
+        if !self.mechanisms.is_empty() {
+            return self.mechanisms.clone();
+        }
+        let mut usable = auth.mechanisms.clone();
+        usable.retain(|mechanism| !keyless.contains(mechanism.name()));
+        if usable.iter().any(|mechanism| mechanism.uses_password()) {
+            usable
+        } else {
+            auth.mechanisms.clone()
+        }
     }
 
     /// True if neither the file of its certificate nor that of its key exists.

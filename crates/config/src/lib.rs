@@ -323,6 +323,7 @@ impl Config {
         self.data = base.join(&self.data);
         self.store.path = self.data.join(&self.store.path);
         self.backups.folder = self.backups.folder.as_ref().map(|folder| self.data.join(folder));
+        self.backups.default_folder = self.default_backup_folder();
         self.control.socket = self.data.join(&self.control.socket);
         for path in [&mut self.web.chat, &mut self.web.uploads] {
             *path = self.data.join(&path);

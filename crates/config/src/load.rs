@@ -163,7 +163,7 @@ fn read(
         webhook::check(&config, &root, &mut reader);
         store::check(&config, &root, &mut reader);
         s3::check(&config, &root, &mut reader);
-        backups::check(&config, &root, &mut reader);
+        backups::check(&mut config, &root, &mut reader);
         acme::check(&config, &root, &mut reader);
         cluster::check(&config, &root, &mut reader);
     }

@@ -79,6 +79,7 @@ impl ProfileConfig {
                 }
             });
         }
+        profile.settings.apply_dependent_defaults(table);
         profile.settings.check_archive(node, reader);
         super::pubsub_domains::check_profile(&profile.settings.pubsub_domain, node, reader);
         profile.settings.apply_provider_constraints(node, reader);

@@ -28,6 +28,8 @@ fn default_with_hosts_of(config: &Config) -> Config {
     expected.admin.public_url.clone_from(&config.admin.public_url);
     expected.web.disk_reserve_bytes = config.web.disk_reserve_bytes;
     expected.backups.folder.clone_from(&config.backups.folder);
+    expected.backups.reserve_bytes = config.backups.reserve_bytes;
+    expected.auth.password_length_min = config.auth.password_length_min;
     expected.calls.secret_file.clone_from(&config.calls.secret_file);
     expected.tls.secret_file.clone_from(&config.tls.secret_file);
     expected.acme.directory.clone_from(&config.acme.directory);
@@ -104,6 +106,41 @@ fn the_example_is_the_default() {
     let lines: Vec<_> = EXAMPLE.lines().map(|line| uncommented(line).unwrap_or(line)).collect();
     let config = parse(&lines.join("\n"), &[]).expect("the commented defaults have no mistake");
     assert_eq!(config, default_with_hosts_of(&config));
+}
+
+/// The shortest default is that of 0.5.0, so an upgrade deletes no file earlier.
+#[test]
+fn files_last_as_long_as_the_archive_and_at_least_30_days() {
+    for (settings, expected) in [
+        ("", 36_500),
+        ("archive_days = 365", 365),
+        ("archive_days = 7", 30),
+        ("archive = false", 30),
+        ("keep = false", 30),
+        ("archive_days = 365\nupload.file_bytes_max = 1", 365),
+        ("archive_days = 365\nupload.keep_days = 3", 3),
+        ("upload.keep_days = 30", 30),
+    ] {
+        let text = format!("[[host]]\ndomain = 'a.example'\n{settings}\n[[profile]]\n{settings}");
+        let config = parse(&text, &[]).expect(settings);
+        let days = [&config.hosts[0], &config.profiles[0].settings].map(|host| host.upload.keep_days);
+        assert_eq!(days, [expected; 2], "{settings}");
+    }
+}
+
+#[test]
+fn mechanisms_without_keys_are_left_out_unless_the_host_names_them() {
+    for (settings, keyless, expected) in [
+        ("", "SCRAM-SHA-512 SCRAM-SHA-256", "EXTERNAL SCRAM-SHA-1"),
+        ("mechanisms = ['SCRAM-SHA-256']", "SCRAM-SHA-256", "SCRAM-SHA-256"),
+        ("[auth]\nmechanisms = ['SCRAM-SHA-256', 'PLAIN']", "SCRAM-SHA-256", "PLAIN"),
+        ("[auth]\nmechanisms = ['EXTERNAL', 'SCRAM-SHA-256']", "SCRAM-SHA-256", "EXTERNAL SCRAM-SHA-256"),
+    ] {
+        let config = parse(&format!("[[host]]\ndomain = 'a.example'\n{settings}"), &[]).expect(settings);
+        let keyless = keyless.split(' ').map(Into::into).collect();
+        let offered = config.hosts[0].effective_mechanisms(&config.auth, &keyless);
+        assert_eq!(Vec::from_iter(offered.into_iter().map(MechanismSetting::name)).join(" "), expected);
+    }
 }
 
 #[test]

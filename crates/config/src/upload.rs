@@ -11,7 +11,7 @@ pub struct UploadConfig {
     pub file_bytes_max: u64,
     /// The storage quota per account. The server deletes the account's oldest files to make space.
     pub account_bytes_max: u64,
-    /// The retention period: the server deletes a file after this many days.
+    /// The retention period: the server deletes a file after this many days. The default follows the archive.
     pub keep_days: u64,
     /// True if the files of a deleted account stay until they expire, as its messages do.
     pub keep_after_deletion: bool,
@@ -22,7 +22,7 @@ impl Default for UploadConfig {
         Self {
             file_bytes_max: 100 * 1024 * 1024,
             account_bytes_max: 1024 * 1024 * 1024,
-            keep_days: 30,
+            keep_days: DAYS.max,
             keep_after_deletion: false,
         }
     }
@@ -30,6 +30,9 @@ impl Default for UploadConfig {
 
 const BYTES: IntegerRule = IntegerRule { min: 0, max: 1 << 50, unit: "bytes" };
 const DAYS: IntegerRule = IntegerRule { min: 1, max: 36_500, unit: "days" };
+
+/// The shortest default of `keep_days`. A recipient who is offline gets the message even if the archive no longer has it.
+const DEFAULT_DAYS_MIN: u64 = 30;
 
 impl ConfigSection for UploadConfig {
     const SETTINGS: &'static [SettingSpec<Self>] = &[
@@ -47,6 +50,17 @@ impl ConfigSection for UploadConfig {
 pub(super) fn upload_domain(config: &Config, host: &HostConfig) -> Option<String> {
     let has_uploads = host.upload.file_bytes_max > 0 && !config.web.listen.is_empty();
     has_uploads.then(|| format!("upload.{}", host.domain))
+}
+
+impl HostConfig {
+    /// The days for which files are kept by default: as long as the archived messages that link to them.
+    pub(super) fn default_keep_days(&self) -> u64 {
+        match self.archive_days {
+            _ if !self.keep || !self.archive => DEFAULT_DAYS_MIN,
+            0 => DAYS.max,
+            days => days.max(DEFAULT_DAYS_MIN),
+        }
+    }
 }
 
 impl Config {

@@ -66,10 +66,6 @@ pub const FILE_JOBS_MAX: usize = 16;
 /// Domains whose expiry notes are searched for the owner of a file. With more, listing all files is faster.
 pub const OWNER_DOMAINS_MAX: usize = 32;
 
-/// The time after which files are deleted if their account's domain is not served. The domain may be missing in the
-/// configuration by mistake.
-pub const UNSERVED_DOMAIN_TTL: Duration = Duration::from_secs(30 * 24 * 3_600);
-
 /// The time without a byte after which an incomplete upload is removed. Only a process that died leaves one behind.
 pub const INCOMPLETE_UPLOAD_TTL: Duration = Duration::from_secs(3_600);
 

@@ -192,7 +192,7 @@ impl ArbiterDriver for LocalArbiter {
         let owner = owner.clone();
         let arbiter = self.state.number();
         tokio::task::spawn_local(async move {
-            let keys = match shared.check_password_length(&password.0, crate::PasswordOrigin::Program) {
+            let keys = match shared.check_password_length(&password.0, crate::PasswordOrigin::App) {
                 Ok(()) => shared
                     .derive(password.0)
                     .await

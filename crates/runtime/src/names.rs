@@ -10,19 +10,15 @@ use stentor_xmpp::BareJid;
 
 impl RuntimeHandle {
     /// True if a reader could confuse the name (UTS 39) with that of an account of the same host, or with one that an
-    /// invitation reserves. A name that is reserved itself is not compared with other invitations.
+    /// invitation reserves. A name that is reserved itself has none: it was accepted then, and its guest has no other.
     ///
     /// # Errors
     /// The store could not be read.
     pub async fn has_lookalike(&self, jid: &BareJid) -> Result<bool, StoreError> {
-        if !self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty() {
-            return Ok(true);
-        }
-        let skeleton = self.invitation_skeleton(jid);
-        let names =
-            self.read_reserved_names(jid, reserved_lookalikes_query(&skeleton, crate::now().unix)).await?;
-        let is_reserved = names.iter().any(|name| Some(&**name) == jid.local());
-        Ok(!names.is_empty() && !is_reserved)
+        let query = reserved_lookalikes_query(&self.invitation_skeleton(jid), crate::now().unix);
+        let is_taken = !self.read_reserved_names(jid, query).await?.is_empty()
+            || !self.shared.index_page(OwnerList::Lookalikes(jid.as_str().into()), None, 1).await?.is_empty();
+        Ok(is_taken && !self.is_reserved_by_invitation(jid).await?)
     }
 
     /// The skeleton under which an invitation that reserves this address is stored.

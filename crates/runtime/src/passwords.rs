@@ -1,10 +1,8 @@
 //! The minimum length of a new password. Imported passwords are not new, and keep their length.
 
-use std::sync::atomic::Ordering;
-
 use crate::start::{RuntimeHandle, RuntimeShared};
 
-/// The minimum length on web pages, unless the operator configures one. Commands warn below it.
+/// The minimum length of a password that a user chooses, unless the operator configures one. Commands warn below it.
 pub const PASSWORD_LENGTH_RECOMMENDED: usize = 10;
 
 /// Where a password is chosen.
@@ -12,15 +10,18 @@ pub const PASSWORD_LENGTH_RECOMMENDED: usize = 10;
 pub enum PasswordOrigin {
     /// On a web page.
     Page,
-    /// In a client, a command or the API. Unless the operator configures a minimum, any length is accepted.
-    Program,
+    /// In a user's app.
+    App,
+    /// In a command or the API. Unless the operator configures a minimum, any length is accepted.
+    Operator,
 }
 
 impl RuntimeShared {
     fn password_length_min(&self, origin: PasswordOrigin) -> usize {
-        match (self.password_length_min.load(Ordering::Relaxed), origin) {
-            (0, PasswordOrigin::Page) => PASSWORD_LENGTH_RECOMMENDED,
-            (length, _) => length,
+        match (*self.password_length_min.lock(), origin) {
+            (None, PasswordOrigin::Operator) => 0,
+            (None, _) | (Some(0), PasswordOrigin::Page) => PASSWORD_LENGTH_RECOMMENDED,
+            (Some(length), _) => length,
         }
     }
 
@@ -35,9 +36,10 @@ impl RuntimeShared {
 }
 
 impl RuntimeHandle {
-    /// Sets the minimum length for all origins. 0 means that none is configured.
-    pub fn set_password_length_min(&self, length: u64) {
-        self.shared.password_length_min.store(length.try_into().unwrap_or(usize::MAX), Ordering::Relaxed);
+    /// Sets the configured minimum length, which applies to all origins. With 0, web pages keep their own.
+    pub fn set_password_length_min(&self, length: Option<u64>) {
+        *self.shared.password_length_min.lock() =
+            length.map(|length| length.try_into().unwrap_or(usize::MAX));
     }
 
     /// The minimum number of characters of a new password.

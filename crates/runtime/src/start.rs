@@ -44,7 +44,7 @@ pub struct RuntimeShared {
     pub(crate) store: Store,
     pub(crate) settings: LiveSettings,
     pub(crate) derive: ArcSwap<KeyDeriver>,
-    pub(crate) password_length_min: AtomicUsize,
+    pub(crate) password_length_min: parking_lot::Mutex<Option<usize>>,
     hashing_permits: Semaphore,
     /// Why the store accepts no more writes, once it has failed.
     failure: watch::Sender<Option<StoreFailure>>,
@@ -348,7 +348,7 @@ impl Runtime {
             store,
             settings: LiveSettings::new(hosts),
             derive: ArcSwap::from_pointee(key_deriver),
-            password_length_min: AtomicUsize::new(0),
+            password_length_min: parking_lot::Mutex::default(),
             hashing_permits: Semaphore::new(hashing_max()),
             failure: watch::Sender::new(None),
             requests: RuntimeRequests::default(),

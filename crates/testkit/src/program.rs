@@ -40,10 +40,12 @@ pub(crate) fn serve(
     ChildProcess::spawn(command.stderr(log)).map_err(|e| e.to_string())
 }
 
-/// The program with these arguments, in `folder`. It opens no port, because tests run at the same time.
+/// The program with these arguments, in `folder`. It opens no port, because tests run at the same time. It makes no
+/// backups, whose events would come at any place in the log.
 pub fn stentor(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = in_folder(&built_program("stentor").expect("it compiles"), folder);
     command.args(arguments).envs(THREADS).env("STENTOR__FEDERATION__ENABLED", "false");
+    command.env("STENTOR__BACKUPS__ENABLED", "false");
     command.envs(
         ["LISTEN__C2S", "LISTEN__C2S_TLS", "WEB__LISTEN"].map(|name| (format!("STENTOR__{name}"), "[]")),
     );

@@ -119,13 +119,20 @@ pub(crate) struct PendingIqs {
     lock_queue: VecDeque<(RequestOrigin, Stanza, ExclusiveHandler)>,
     /// Requests of operators that have no response yet, each with its recipient.
     operator_requests: Vec<(RequestId, Option<Jid>)>,
+    /// The request of a client to delete the account, which the server is handling, and its time.
+    pub(super) deletion: Option<(Stanza, u64)>,
     /// The last number that a request got.
     last: u64,
 }
 
 impl ConstEmpty for PendingIqs {
-    const EMPTY: &'static Self =
-        &Self { is_locked: false, lock_queue: VecDeque::new(), operator_requests: Vec::new(), last: 0 };
+    const EMPTY: &'static Self = &Self {
+        is_locked: false,
+        lock_queue: VecDeque::new(),
+        operator_requests: Vec::new(),
+        deletion: None,
+        last: 0,
+    };
 }
 
 /// A request that waits for the store.

@@ -39,6 +39,9 @@ pub struct BackupManifest {
     pub time: u64,
     /// False if an administrator asked for it.
     pub is_scheduled: bool,
+    /// True if it was made in the default folder, because the operator had chosen none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_default_folder: bool,
     /// True if the store had lost rows to damage.
     pub has_damage: bool,
     /// The number of rows of the store.

@@ -12,10 +12,12 @@
 //! - Only backups with this server's id are listed and deleted. So an empty replacement server cannot push out the
 //!   backups from which it is about to be restored.
 //! - The free space is measured before each write (`space.rs`). No estimate is trusted.
+//! - By default, all backups together take at most half of the free space (`half.rs`).
 //! - Nothing is written below the mount point of a missing disk (`disk.rs`).
 
 mod compression;
 mod disk;
+mod half;
 mod health;
 mod manifest;
 mod rotation;

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::manifest::{self, BackupFolder};
 use super::writer::BackupWriter;
-use super::{disk, space};
+use super::{disk, half, space};
 use crate::limits::{BACKUP_POLL_INTERVAL, BACKUP_RETRY_DELAY};
 use crate::{AdminContext, ControlError, OperationResult, ServerPhase};
 
@@ -111,7 +111,7 @@ impl BackupScheduler {
             Some(_) => (Ok(Vec::new()), None),
             None => (
                 manifest::list(folder, &self.server),
-                space::available_bytes(folder, config.backups.reserve_bytes),
+                space::available_bytes(folder, config.backups.reserve_bytes()),
             ),
         };
         let is_absent = missing_disk.is_none() && matches!(folder.try_exists(), Ok(false));
@@ -175,6 +175,8 @@ impl AdminContext {
         let Some(folder) = config.backup_folder() else {
             return Err(ControlError::not_configured(if config.cluster.is_some() {
                 "the members of a cluster make no backups; use the tools of the database"
+            } else if !config.backups.enabled {
+                "backups are off; remove `enabled` under [backups] in the configuration, and reload"
             } else {
                 "backups are off; set `folder` under [backups] in the configuration, and reload"
             }));
@@ -188,6 +190,7 @@ impl AdminContext {
             folder: folder.to_owned(),
             server: self.backups.server.clone(),
             is_scheduled,
+            is_default_folder: config.backups.folder.is_none(),
         };
         let context = self.clone();
         let made = spawn_blocking(move || {
@@ -210,9 +213,14 @@ impl AdminContext {
             if *self.phase.borrow() != ServerPhase::Running {
                 return Err(io::Error::other("the server is stopping"));
             }
-            space::require_space(&writer.folder, config.backups.reserve_bytes, bytes)
+            space::require_space(&writer.folder, config.backups.reserve_bytes(), bytes)
         };
-        let made = match writer.write(&guard) {
+        let written = if config.backups.is_limited_to_half() {
+            half::write(writer, &guard, &|| space::available_bytes(&writer.folder, 0))
+        } else {
+            writer.write(&guard)
+        };
+        let made = match written {
             Err(error) => Err(format!("the backup failed: {}", explain(&error))),
             Ok(backup) => {
                 match writer.delete_replaced(&backup, config.backups.keep_count, self.expiry_time()) {
@@ -232,6 +240,10 @@ impl AdminContext {
         match &made {
             Ok(backup) => tracing::info!(path = %backup.path.display(), "made a backup"),
             Err(_) if *self.phase.borrow() != ServerPhase::Running => {}
+            // Nobody has promised that the default folder is writable and has space.
+            Err(error) if writer.is_default_folder => {
+                tracing::warn!(error, "could not complete a backup; fix the cause in the error field")
+            }
             Err(error) => {
                 tracing::error!(error, "could not complete a backup; fix the cause in the error field")
             }

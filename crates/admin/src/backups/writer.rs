@@ -24,6 +24,8 @@ pub(super) struct BackupWriter {
     /// The id of this server.
     pub(super) server: String,
     pub(super) is_scheduled: bool,
+    /// True if the operator has chosen no folder.
+    pub(super) is_default_folder: bool,
 }
 
 impl BackupWriter {
@@ -51,7 +53,7 @@ impl BackupWriter {
             // Only the older backups have the rows that were lost.
             return Ok(());
         }
-        let mut older = manifest::list(&self.folder, &self.server)?;
+        let mut older = self.replaceable()?;
         older.retain(|backup| backup.manifest.name != newest.manifest.name);
         let is_clock_trusted = rotation::is_clock_trusted(expiry_time);
         for backup in rotation::replaced(&older, newest.manifest.time, keep_count, is_clock_trusted) {
@@ -60,7 +62,17 @@ impl BackupWriter {
         Ok(())
     }
 
-    fn draft(&self) -> PathBuf {
+    /// The backups that a new one may replace, the newest first. The default folder can have backups from a time when it
+    /// was chosen. The operator has turned those off since, and may count on them to stay.
+    pub(super) fn replaceable(&self) -> io::Result<Vec<BackupFolder>> {
+        let mut backups = manifest::list(&self.folder, &self.server)?;
+        if self.is_default_folder {
+            backups.retain(|backup| backup.manifest.is_default_folder);
+        }
+        Ok(backups)
+    }
+
+    pub(super) fn draft(&self) -> PathBuf {
         manifest::draft_path(&self.folder, &self.server)
     }
 
@@ -84,6 +96,7 @@ impl BackupWriter {
             name: self.unused_name(time),
             time,
             is_scheduled: self.is_scheduled,
+            is_default_folder: self.is_default_folder,
             has_damage: stentor_store::has_lost_rows(&damage),
             rows: export.rows,
             store_bytes,
@@ -147,6 +160,7 @@ mod tests {
             folder: root.path().join("backups"),
             server: "a".to_owned(),
             is_scheduled: true,
+            is_default_folder: false,
         };
         let first = writer.write(&|_| Ok(())).unwrap();
         fs::write(uploads.join("files/new"), vec![7; 200_000]).unwrap();

@@ -40,7 +40,7 @@ impl BadRow {
 pub(super) fn check_password(context: &AdminContext, jid: &BareJid, password: &str) -> Result<(), String> {
     context.require_no_provider(jid.domain()).map_err(|error| error.message)?;
     match prepare_password(password) {
-        Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Program),
+        Ok(_) => context.administration.check_password_length(password, PasswordOrigin::Operator),
         Err(_) if password.is_empty() => Err("the password is missing".to_owned()),
         Err(_) => Err("the password is too long, or contains characters that are not allowed; choose \
                  another password"

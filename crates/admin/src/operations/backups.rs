@@ -105,7 +105,7 @@ impl Operation for List {
             let reason = if list.is_cluster {
                 "the members of a cluster make none"
             } else {
-                "backups.folder is not set"
+                "backups.enabled is false, or the store is not embedded and backups.folder is not set"
             };
             return vec![format!("no backups are scheduled: {reason}")];
         };

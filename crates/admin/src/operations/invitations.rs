@@ -380,8 +380,8 @@ pub(super) async fn check_name_registrable(
         && context.administration.has_lookalike(&account).await.map_err(ControlError::unexpected)?
     {
         return Err(ControlError::conflict(format!(
-            "{account} looks like the name of another account or invitation, and refuse_lookalikes is set; \
-             choose another name"
+            "{account} looks like the name of another account or invitation; choose another name, or set \
+             refuse_lookalikes to false"
         )));
     }
     Ok(account)

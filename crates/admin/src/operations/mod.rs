@@ -253,6 +253,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<upgrade::Finish>(),
     OperationEntry::new::<transfer::Describe>(),
     OperationEntry::new::<transfer::Import>(),
+    OperationEntry::new::<transfer::RecordKeyless>(),
     OperationEntry::new::<transfer::QueryPrevious>(),
     OperationEntry::new::<transfer::File>(),
     OperationEntry::new::<transfer::ListOwners>(),

@@ -7,12 +7,12 @@ use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
 use stentor_entity_core::groups::GroupImport;
 use stentor_entity_core::transfer::{
     export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
 };
-use stentor_entity_core::{ArchiveRetention, DomainRole, erasure, transfer as stored};
+use stentor_entity_core::{ArchiveRetention, DomainRole, HostRules, erasure, transfer as stored};
 use stentor_transfer::{
     ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
     TransferRecordKind,
@@ -90,6 +90,9 @@ pub struct DomainImportSettings {
     /// The SASL mechanisms that are offered, in order of preference.
     #[serde(default)]
     pub mechanisms: Vec<String>,
+    /// True if it stops offering the mechanisms for which imported accounts have no keys.
+    #[serde(default)]
+    pub adapts_mechanisms: bool,
     /// The maximum number of contacts per account.
     pub contacts_max: usize,
     /// The maximum number of offline messages per account.
@@ -119,7 +122,8 @@ impl Operation for Describe {
         let domain_role = hosts.domains.find(&self.domain);
         let settings =
             domain_role.as_ref().and_then(|served| config.host_config(served.host)).unwrap_or_default();
-        let mechanisms = settings.effective_mechanisms(&config.auth).iter().map(|mechanism| mechanism.name());
+        let offered = settings.effective_mechanisms(&config.auth, hosts.keyless_mechanisms(&self.domain));
+        let mechanisms = offered.iter().map(|mechanism| mechanism.name());
         let role = domain_role.as_ref().map(|domain_role| match domain_role.role {
             DomainRole::Accounts => "accounts",
             DomainRole::Rooms => "rooms",
@@ -143,6 +147,8 @@ impl Operation for Describe {
                 .map(Into::into)
                 .collect(),
             mechanisms: mechanisms.map(Into::into).collect(),
+            adapts_mechanisms: settings.mechanisms.is_empty()
+                && context.administration.level() >= RecordKeyless::METADATA.level,
             contacts_max: hosts.limits.roster_items_max,
             waiting_max: hosts.limits.offline_messages_max,
             waiting_bytes_max: hosts.limits.offline_bytes_max,
@@ -228,6 +234,42 @@ impl Operation for Import {
 
     fn format_output(&self, progress: &Value) -> Vec<String> {
         vec![progress.to_string()]
+    }
+}
+
+/// Record the SASL mechanisms for which imported accounts have no keys, so that their domain does not offer them
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordKeyless {
+    /// A domain of accounts
+    pub domain: DomainInput,
+    /// The names of the mechanisms
+    pub mechanisms: Vec<String>,
+}
+
+impl Operation for RecordKeyless {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("transfer.keyless", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST)
+            .local_only()
+            .part_of("import");
+    type Output = ();
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::server().continued(true)
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<()> {
+        context.require_served(&self.domain)?;
+        let record = |rules: &mut HostRules| {
+            rules.keyless_mechanisms.extend(self.mechanisms.iter().cloned());
+            Ok(())
+        };
+        context.catalog_sync.change_rules(&self.domain, record).await.map(drop)
+    }
+
+    fn format_output(&self, (): &()) -> Vec<String> {
+        Vec::new()
     }
 }
 

@@ -62,7 +62,7 @@ impl Operation for Trash {
         let days = context.undo_delete_days();
         if days == 0 {
             return Err(ControlError::not_configured(
-                "deletions cannot be undone on this server, so nothing was deleted; set admin.undo_delete_days",
+                "deletions cannot be undone on this server, so nothing was deleted; admin.undo_delete_days is 0",
             ));
         }
         if let CallerIdentity::Owner(own) = &caller.identity

@@ -144,7 +144,7 @@ pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> Ope
     let password = password.into_text();
     context
         .administration
-        .check_password_length(&password, PasswordOrigin::Program)
+        .check_password_length(&password, PasswordOrigin::Operator)
         .map_err(ControlError::refused)?;
     context.administration.derive_keys(password).await.ok_or_else(|| ControlError::refused(message))
 }

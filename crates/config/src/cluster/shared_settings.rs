@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::Config;
 use crate::limits::PEM_BYTES_MAX;
-use crate::setting::ValuePart;
+use crate::setting::{SettingValue, ValuePart};
 
 /// The decision for the settings of one table. A test fails for a setting that is in neither list.
 struct SectionAgreement {
@@ -81,7 +81,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
         "engine path cache_bytes url password_file tls authority readers lanes gather_milliseconds allow_sleep",
     ),
     // A member makes no scheduled backups.
-    section("backups", "", "folder interval_hours hour_utc keep_count reserve_bytes"),
+    section("backups", "", "enabled folder interval_hours hour_utc keep_count reserve_bytes"),
     section(
         "cluster",
         "id authority gossip_keys",
@@ -132,9 +132,33 @@ const AGREEMENTS: &[SectionAgreement] = &[
     section("calls", "", "servers secret_file"),
 ];
 
+/// The settings whose default has changed, each with its former default. Members of all releases leave out that value, so
+/// that they compare the values in force.
+const FORMER_DEFAULTS: &[(&str, &str)] = &[
+    ("host.upload.keep_days", "30"),
+    ("host.refuse_lookalikes", "false"),
+    ("admin.undo_delete_days", "0"),
+    ("auth.password_length_min", "0"),
+];
+
+/// The name of a setting in [`Config::settings`], with a profile's setting named as a host's.
+fn host_name(name: &str) -> String {
+    name.strip_prefix("profile.").map_or_else(|| name.to_owned(), |key| format!("host.{key}"))
+}
+
+/// The value of a setting as members compare it. `None` if they leave it out.
+fn compared_parts(setting: &SettingValue) -> Option<Vec<ValuePart>> {
+    let name = host_name(&setting.key);
+    match FORMER_DEFAULTS.iter().find(|(changed, _)| *changed == name) {
+        Some((_, former)) if setting.value == *former => None,
+        Some(_) => Some(vec![ValuePart { text: setting.value.clone(), file: None }]),
+        None => setting.parts.clone(),
+    }
+}
+
 /// Whether members compare the setting with this name in [`Config::settings`]. `None` if that is not decided.
 fn is_shared(name: &str) -> Option<bool> {
-    let name = name.strip_prefix("profile.").map_or_else(|| name.to_owned(), |key| format!("host.{key}"));
+    let name = host_name(name);
     let (section, key) = name.rsplit_once('.').unwrap_or(("", &name));
     let agreement = AGREEMENTS.iter().find(|agreement| agreement.section == section)?;
     let is_in = |keys: &str| keys.split(' ').any(|listed| listed == key);
@@ -142,7 +166,7 @@ fn is_shared(name: &str) -> Option<bool> {
 }
 
 /// A digest of each shared setting of a member, by the setting's full name. It has no values, so none can reach a
-/// warning. Defaults are left out, so a setting of a later version differs only if it is used.
+/// warning. A setting is left out while it has its first default, so one of a later version differs only if it is used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedSettings(BTreeMap<String, u64>);
 
@@ -151,7 +175,7 @@ impl SharedSettings {
     pub fn new(config: &Config) -> Self {
         let mut digests = BTreeMap::new();
         for value in config.values() {
-            if let Some(parts) = &value.parts
+            if let Some(parts) = compared_parts(&value)
                 && is_shared(&value.key) == Some(true)
             {
                 let mut lines: Vec<_> = parts.iter().map(describe_part).collect();
@@ -173,12 +197,12 @@ impl SharedSettings {
         Self(digests)
     }
 
-    /// The digest of one setting. `None` if it has its default.
+    /// The digest of one setting. `None` if it has its first default.
     pub fn get(&self, name: &str) -> Option<u64> {
         self.0.get(name).copied()
     }
 
-    /// The names of the settings that do not have their default.
+    /// The names of the settings that do not have their first default.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
@@ -235,6 +259,35 @@ mod tests {
         SharedSettings::new(&Config::parse(&folder.join("s.toml"), &text, &[]).expect(more).config)
     }
 
+    /// 0.5.0 sends nothing for its defaults, and the digest of the text for any other value.
+    #[test]
+    fn values_in_force_are_compared_with_a_member_that_has_the_former_defaults() {
+        let folder = tempfile::tempdir().unwrap();
+        let sent =
+            |text: &str| Some(digest([describe_part(&ValuePart { text: text.to_owned(), file: None })]));
+        let keep_days = "host.a.example.upload.keep_days";
+        for (more, name, expected) in [
+            ("", keep_days, sent("36500")),
+            ("upload.keep_days = 36_500", keep_days, sent("36500")),
+            ("archive_days = 90", keep_days, sent("90")),
+            ("upload.keep_days = 30", keep_days, None),
+            ("archive_days = 7", keep_days, None),
+            ("", "admin.undo_delete_days", sent("30")),
+            ("", "profile.default.refuse_lookalikes", sent("true")),
+            ("[auth]\npassword_length_min = 10", "auth.password_length_min", sent("10")),
+        ] {
+            assert_eq!(shared(folder.path(), more).get(name), expected, "{name} with {more}");
+        }
+        let host = "refuse_lookalikes = false\nupload.keep_days = 30\n";
+        let former = format!(
+            "{host}[[profile]]\n{host}[admin]\nundo_delete_days = 0\n[auth]\npassword_length_min = 0"
+        );
+        assert_eq!(
+            Vec::from_iter(shared(folder.path(), &former).names()),
+            ["host.a.example.domain", "profile.default.name"]
+        );
+    }
+
     #[test]
     fn only_differences_that_matter_are_found() {
         let folder = tempfile::tempdir().unwrap();
@@ -249,7 +302,12 @@ mod tests {
             ("", "sealed = true", &["host.a.example.sealed"][..]),
             ("", "sealed = false", &[]),
             ("", "[[profile]]\nsealed = true", &["profile.default.sealed"]),
-            ("", "[[profile]]\nname = 'plain'", &["profile.plain.name"]),
+            ("", "archive_days = 90", &["host.a.example.archive_days", "host.a.example.upload.keep_days"]),
+            (
+                "",
+                "[[profile]]\nname = 'plain'",
+                &["profile.plain.name", "profile.plain.refuse_lookalikes", "profile.plain.upload.keep_days"],
+            ),
             (
                 "[host.upload]\nkeep_days = 3",
                 "[host.upload]\nkeep_days = 4",

@@ -53,7 +53,8 @@ fn off_notice(is_cluster: bool) -> NoticeBox {
         (
             StatusTone::Warn,
             "Scheduled backups are off.",
-            "To turn them on, set “folder” under [backups] in the configuration file, and reload the server.",
+            "To turn them on, remove “enabled” under [backups] in the configuration file, or with an external database \
+             set “folder” there. Then reload the server.",
         )
     };
     NoticeBox { lead: lead.to_owned(), ..NoticeBox::new(tone, text) }

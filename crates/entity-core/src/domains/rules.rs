@@ -24,6 +24,9 @@ pub struct HostRules {
     /// The ids of the groups that each new account joins. Only a host has them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub groups_of_everybody: BTreeSet<String>,
+    /// The SASL mechanisms for which an imported account has no keys. Only a host has them, from format level 8 on.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub keyless_mechanisms: BTreeSet<String>,
     /// The bare addresses whose stanzas are refused.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub banned: BTreeSet<String>,
@@ -71,6 +74,7 @@ impl HostRules {
         self.room_defaults.is_empty()
             && self.welcome.is_empty()
             && self.groups_of_everybody.is_empty()
+            && self.keyless_mechanisms.is_empty()
             && self.banned.is_empty()
             && self.blocked.is_empty()
             && self.lists.is_empty()
@@ -86,6 +90,12 @@ impl HostRules {
 }
 
 impl Hosts {
+    /// The SASL mechanisms for which an imported account of this host has no keys.
+    pub fn keyless_mechanisms(&self, host: &str) -> &BTreeSet<String> {
+        static NONE: BTreeSet<String> = BTreeSet::new();
+        self.domains.rules(host).map_or(&NONE, |rules| &rules.keyless_mechanisms)
+    }
+
     /// The rules with the block lists, if there are any.
     pub fn block_lists(&self) -> Option<&HostRules> {
         self.domains.rules(HostRules::LISTS)

@@ -181,6 +181,8 @@ pub struct Hosts {
     /// True if this server is a member of a cluster. Then entities also store who is available, for a member that
     /// takes over.
     pub is_clustered: bool,
+    /// True if an account that its own client deletes can be restored for some time.
+    pub can_undo_deletion: bool,
     /// Receivers that get a stanza at once. More get it in batches.
     pub broadcast_batch_max: usize,
     /// Subscriptions of one relay of a node. A node that notifies as many itself gives further accounts to relays.
@@ -234,6 +236,7 @@ impl Hosts {
             has_proxy: false,
             scripts: Arc::default(),
             is_clustered: false,
+            can_undo_deletion: false,
             broadcast_batch_max: 256,
             relay_subscriptions_max: 1_000,
             level: FormatLevel::NEWEST,

@@ -26,7 +26,7 @@ impl Session {
             return;
         }
         let requested = account(host, &request).and_then(|(account, password)| {
-            self.services.check_password_length(&password, PasswordOrigin::Program)?;
+            self.services.check_password_length(&password, PasswordOrigin::App)?;
             Ok((account, password))
         });
         let (account, password) = match requested {
@@ -148,8 +148,7 @@ pub(super) async fn create_account(
         services.settings.load().host(account.domain()).is_some_and(|host| host.refuse_lookalikes);
     // Kept until the account exists, so that the second of two similar names at the same time is refused. This does
     // not work for two members at the same time.
-    let _permit =
-        if refuses_lookalikes { services.lookalike_check_permits.acquire().await.ok() } else { None };
+    let _permit = if refuses_lookalikes { services.lock_lookalikes(&account).await } else { None };
     if refuses_lookalikes {
         match runtime.has_lookalike(&account).await {
             Ok(true) => return Err(StanzaCondition::Conflict.into()),

@@ -9,7 +9,7 @@ use stentor_auth::{CredentialSource, LoginProviders};
 use stentor_runtime::RuntimeHandle;
 use stentor_stream::{ByteRateLimiter, ClientStreamSettings, limits as stream_limits};
 use stentor_xmpp::BareJid;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The parts of the server that all sessions share.
 pub struct SessionServices {
@@ -29,7 +29,8 @@ pub struct SessionServices {
     /// Creates accounts, and sends commands to entities.
     pub runtime: RuntimeHandle,
     pub(super) password_check_permits: Semaphore,
-    pub(super) lookalike_check_permits: Semaphore,
+    /// Names that look alike share one of these, so that other registrations need not wait for each other.
+    lookalike_check_permits: [Semaphore; 64],
 }
 
 /// The limits of a connection.
@@ -80,6 +81,12 @@ impl SessionLimits {
 }
 
 impl SessionServices {
+    /// Waits until no name that looks like this one is being registered.
+    pub(super) async fn lock_lookalikes(&self, account: &BareJid) -> Option<SemaphorePermit<'_>> {
+        let hash: usize = self.runtime.invitation_skeleton(account).bytes().map(usize::from).sum();
+        self.lookalike_check_permits.get(hash % self.lookalike_check_permits.len())?.acquire().await.ok()
+    }
+
     /// Assembles the services that all sessions share.
     pub fn new(
         settings: ClientStreamSettings,
@@ -99,7 +106,7 @@ impl SessionServices {
             limits: ArcSwap::from_pointee(limits),
             runtime: runtime_handle,
             password_check_permits: Semaphore::new(stentor_runtime::limits::hashing_max()),
-            lookalike_check_permits: Semaphore::new(1),
+            lookalike_check_permits: std::array::from_fn(|_| Semaphore::new(1)),
         }
     }
 }

@@ -125,7 +125,7 @@ pub enum LocalCommand {
     ///
     /// The command changes the configuration, restarts the installed service, and waits for the certificate.
     /// The domain must resolve to this machine, and port 80 must be reachable and not in use. It is safe to
-    /// repeat the command. With an embedded store, it also turns on nightly backups.
+    /// repeat the command.
     ///
     /// With --calls, it also configures coturn for audio and video calls. Without --agree, it only configures
     /// coturn.

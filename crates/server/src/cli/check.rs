@@ -185,6 +185,7 @@ pub(super) fn describe_backups(config: &Config) -> String {
         None if config.cluster.is_some() => {
             "backups: a cluster makes none by itself; use the tools of the database".to_owned()
         }
+        None if !config.backups.enabled => "backups: none are scheduled (backups.enabled)".to_owned(),
         None => "backups: none are scheduled (backups.folder)".to_owned(),
     }
 }

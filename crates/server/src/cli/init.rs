@@ -25,9 +25,6 @@ const EXAMPLE_DOMAIN: &str = "localhost";
 /// The default mechanisms in the example, without the end of their list.
 const MECHANISMS: &str = r#"mechanisms = ["EXTERNAL", "SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1""#;
 
-/// The value of `admin.undo_delete_days` in a new installation.
-pub(super) const UNDO_DELETE_DAYS: i64 = 30;
-
 /// Writes all files, and never overwrites an existing one.
 pub(super) fn run(
     arguments: &InitArguments,
@@ -129,14 +126,13 @@ fn certificate_file(folder: &Path, domain: &str, ending: &str) -> PathBuf {
 }
 
 /// Returns the example configuration with these domains. It also enables PLAIN, which many programs need
-/// (decision 0006), the account page, and deletions that can be undone.
+/// (decision 0006), and the account page.
 fn configuration(domains: &[String]) -> String {
     let (first, more) =
         domains.split_first().map_or((EXAMPLE_DOMAIN, &[][..]), |(first, more)| (first, more));
     let mut text = EXAMPLE
         .replace(&format!("#{MECHANISMS}"), &format!("{MECHANISMS}, \"PLAIN\""))
         .replace("#account = false", "account = true")
-        .replace("#undo_delete_days = 0", &format!("undo_delete_days = {UNDO_DELETE_DAYS}"))
         .replace(&format!("domain = \"{EXAMPLE_DOMAIN}\""), &format!("domain = \"{first}\""))
         .replace(&format!("certificates/{EXAMPLE_DOMAIN}."), &format!("certificates/{first}."));
     for domain in more {

@@ -1,6 +1,5 @@
 //! `stentor setup`: from the installed package to a domain with a trusted certificate, and working calls.
 
-mod backups;
 mod calls;
 
 use std::fs::{self, File, Permissions};
@@ -169,7 +168,6 @@ fn edit_config(text: &str, config: &Config, arguments: &SetupArguments) -> Resul
     let mut document = parse_document(text)?;
     if arguments.agree {
         add_acme(&mut document, config, arguments)?;
-        backups::edit_config(&mut document, config)?;
     }
     if arguments.calls {
         calls::edit_config(&mut document, config, arguments)?;
@@ -197,11 +195,6 @@ fn add_acme(document: &mut DocumentMut, config: &Config, arguments: &SetupArgume
     set(document, "host", "acme", true)?;
     if config.tls.secret_file.is_none() {
         set(document, "tls", "secret_file", SECRET)?;
-    }
-    // Only a new installation still has the example's domain.
-    let has_undo_setting = document.get("admin").and_then(|admin| admin.get("undo_delete_days")).is_some();
-    if first == "localhost" && !has_undo_setting {
-        set(document, "admin", "undo_delete_days", super::init::UNDO_DELETE_DAYS)?;
     }
     set(document, "acme", "directory", directory_url(config, arguments))?;
     set(document, "acme", "terms_agreed", arguments.agree)?;
@@ -369,26 +362,12 @@ mod tests {
                 (config.acme.directory.as_deref(), &*config.acme.contact[0]),
                 (Some(LETS_ENCRYPT), "mailto:admin@example.org")
             );
-            assert_eq!(config.admin.undo_delete_days, 30);
             assert_eq!(set_up(&done, "example.org").as_ref(), Ok(&done));
             let refusal = set_up(&done, "example.net").unwrap_err();
             let line = refusal.split('`').nth(1).unwrap();
             let corrected = set_up(&done.replace(line, "domain = 'example.net'"), "example.net").unwrap();
             assert_eq!(parse(&corrected).unwrap().hosts[0].domain, "example.net");
         }
-    }
-
-    #[test]
-    fn setup_turns_on_backups_where_the_service_may_write() {
-        let folder = |text: &str| parse(&set_up(text, "example.org").unwrap()).unwrap().backups.folder;
-        let installed = folder(PACKAGED).unwrap();
-        let unit = include_str!("../../../../packaging/stentor.service");
-        assert!(unit.contains(&format!("\nReadWritePaths=-{}\n", installed.display())));
-        let host = "[[host]]\ndomain = 'localhost'\n";
-        assert_eq!(folder(host), Some("/etc/stentor/data/backups".into()));
-        assert_eq!(folder(&format!("{host}[backups]\nfolder = '/mnt'\n")), Some("/mnt".into()));
-        let database = "[store]\nengine = 'postgres'\nurl = 'postgresql://a@localhost/a'\n";
-        assert_eq!(folder(&format!("{host}{database}")), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The table of domains, as streams and the public HTTP port read it. None of them has a list of its own.
 
 use parking_lot::RwLock;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -117,6 +117,8 @@ pub(super) struct StreamHosts {
 struct CachedStreamHost {
     /// A domain can be removed, and added with another profile.
     profile: Option<Box<str>>,
+    /// An import can add to the mechanisms that are not offered.
+    keyless: BTreeSet<String>,
     host: Arc<stentor_stream::VirtualHost>,
 }
 
@@ -131,13 +133,19 @@ impl VirtualHostSource for StreamHosts {
         let hosts = self.table.hosts();
         let served = hosts.domains.host(domain).filter(|served| served.host.state == DomainState::Open)?;
         let profile = served.host.profile_name();
+        let keyless = hosts.keyless_mechanisms(domain);
         if let Some(cache) = self.cache.read().get(domain)
             && cache.profile.as_deref() == profile
+            && cache.keyless == *keyless
         {
             return Some(Arc::clone(&cache.host));
         }
-        let host = Arc::new(stream_host(&self.config, &self.config.host_config(served.host)?));
-        let cache = CachedStreamHost { profile: profile.map(Into::into), host: Arc::clone(&host) };
+        let host = Arc::new(stream_host(&self.config, &self.config.host_config(served.host)?, keyless));
+        let cache = CachedStreamHost {
+            profile: profile.map(Into::into),
+            keyless: keyless.clone(),
+            host: Arc::clone(&host),
+        };
         self.cache.write().insert(domain.into(), cache);
         Some(host)
     }

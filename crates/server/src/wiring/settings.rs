@@ -1,5 +1,6 @@
 //! Passes the configuration to the parts of the server.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +57,7 @@ pub(crate) fn hosts(config: &Config, slots: &UploadSigningKey) -> Result<Hosts, 
     // Nothing expires until the stored time for expiry has been read.
     hosts.limit_expiry_time(0);
     hosts.is_clustered = config.cluster.is_some();
+    hosts.can_undo_deletion = config.admin.undo_delete_days > 0;
     hosts.injected_bugs = stentor_runtime::injected_bug();
     hosts.nodes = NodeLimits {
         nodes_per_account_max: config.limits.nodes_per_account_max.try_into().unwrap_or(u32::MAX),
@@ -187,11 +189,15 @@ pub(crate) fn stream_settings(
     settings
 }
 
-/// The settings of one host for client streams.
-pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream::VirtualHost {
+/// The settings of one host for client streams. `keyless` names the mechanisms for which its imported accounts have no keys.
+pub(super) fn stream_host(
+    config: &Config,
+    host: &HostConfig,
+    keyless: &BTreeSet<String>,
+) -> stentor_stream::VirtualHost {
     let mut stream = stentor_stream::VirtualHost::new(host.domain.as_str());
     stream.authentication = stentor_auth::SaslSettings {
-        families: families(config, host),
+        families: families(config, host, keyless),
         has_provider: host.login.has_provider(),
         openid_configuration: host.login.openid_configuration(&host.domain),
         iterations: iterations(config),
@@ -219,10 +225,10 @@ pub(super) fn stream_host(config: &Config, host: &HostConfig) -> stentor_stream:
     stream
 }
 
-fn families(config: &Config, host: &HostConfig) -> Vec<MechanismFamily> {
-    let configured = host.effective_mechanisms(&config.auth).iter();
+fn families(config: &Config, host: &HostConfig, keyless: &BTreeSet<String>) -> Vec<MechanismFamily> {
+    let configured = host.effective_mechanisms(&config.auth, keyless).into_iter();
     let bearer = (host.login.provider == LoginProviderKind::Jwt).then_some(MechanismFamily::OAuthBearer);
-    configured.filter_map(|mechanism| family(*mechanism, host)).chain(bearer).collect()
+    configured.filter_map(|mechanism| family(mechanism, host)).chain(bearer).collect()
 }
 
 fn family(mechanism: MechanismSetting, host: &HostConfig) -> Option<MechanismFamily> {

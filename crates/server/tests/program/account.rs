@@ -129,9 +129,9 @@ fn user_manages_only_own_account() {
         assert_eq!(juliet.page().contains("action=\"delete\""), is_allowed);
         assert_eq!(juliet.post_action("delete", "current=a+new+password").status, status);
     }
-    assert!(!server.command(&["user", "show", JULIET]).status.success());
+    assert_eq!(server.run_json(&["user", "deleted"])[0]["jid"], JULIET);
     let own_actions = server.run_json(&["audit", "--by", JULIET]);
-    assert_eq!((&own_actions[0]["operation"], own_actions.get(1)), (&"user.remove".into(), None));
+    assert_eq!((&own_actions[0]["operation"], own_actions.get(1)), (&"user.trash".into(), None));
     let cookie = juliet.cookie;
     console.stop(&[&cookie, "a new password"]);
 }

@@ -205,7 +205,7 @@ fn recovery_code_replaces_the_phone_once() {
 
 #[test]
 fn deletion_in_an_app_is_audited_under_both_names() {
-    let console = ConsoleFixture::start();
+    let console = ConsoleFixture::with(&[("STENTOR__ADMIN__UNDO_DELETE_DAYS", "0")]);
     let mut juliet = TestClient::bound(&console.server, address("leaver"), &format!("{JULIET}/a"));
     assert!(send_iq(&mut juliet, "", "set", REMOVAL).contains("type='result'"));
     for name in ["user delete", "user.remove"] {

@@ -26,13 +26,18 @@ const SMALL_RESERVE: &str = "reserve_bytes = 16_777_216";
 /// No disk has this much free space.
 const HUGE_RESERVE: &str = "reserve_bytes = 1_125_899_906_842_624";
 
-/// Replaces the section `[backups]`, and reloads. The backups are in `folder`.
-fn configure(server: &CheckedServer, folder: &Path, settings: &str) {
+/// Turns backups on, replaces the section `[backups]`, and reloads.
+fn configure_section(server: &CheckedServer, settings: &str) {
     change_file(server, |text| {
-        let others = text.split("\n[backups]\n").next().unwrap();
-        format!("{others}\n[backups]\nfolder = {folder:?}\n{settings}\n")
+        let others = text.split("\n[backups]\n").next().unwrap().replace("backups.enabled = false\n", "");
+        format!("{others}\n[backups]\n{settings}\n")
     });
     assert_succeeds(server, "reload");
+}
+
+/// Replaces the section `[backups]`, and reloads. The backups are in `folder`.
+fn configure(server: &CheckedServer, folder: &Path, settings: &str) {
+    configure_section(server, &format!("folder = {folder:?}\n{settings}"));
 }
 
 /// Waits until no backup is being made, and the server lists this many. Returns their paths, the newest first.
@@ -132,6 +137,49 @@ fn scheduled_backup_restores_people_messages_and_files_on_an_empty_server() {
     assert_restored(&server, &download);
     assert_eq!((uploaded(&server).mtime(), uploaded(&server).nlink()), (upload_time, 2));
     assert!(server.run_json(&["backups", "list"]).to_string().contains(backup.to_str().unwrap()));
+    stop(server);
+}
+
+#[test]
+fn new_server_makes_a_backup_by_default_and_runs_on_where_it_cannot() {
+    let folder = initialised();
+    let folder = folder.path();
+    let serve = || {
+        let mut command = stentor(folder, &["serve"]);
+        command.env_remove("STENTOR__BACKUPS__ENABLED").env("STENTOR__BACKUPS__RESERVE_BYTES", "16777216");
+        ServerProcess::spawn(&mut command)
+    };
+    let status = || String::from_utf8(run(folder, &["status"]).stdout).unwrap();
+    let obstacle = folder.join("data/backups");
+    fs::write(&obstacle, "").unwrap();
+    let mut process = serve();
+    assert_eq!(process.wait_for("could not complete a backup")["level"], "WARN");
+    wait_for("the warning", || status().contains("the backup failed"));
+
+    fs::remove_file(&obstacle).unwrap();
+    process.signal(Signal::HUP);
+    assert!(process.wait_for("made a backup")["path"].as_str().unwrap().contains("data/backups/stentor-"));
+    process.signal(Signal::TERM);
+    assert_eq!(process.wait_for_exit(), Some(0));
+}
+
+/// `stentor setup` of 0.5.0 chose the same folder. An operator who then removed the line has kept those backups.
+#[test]
+fn default_rotation_deletes_no_backup_from_when_the_folder_was_chosen() {
+    let server = CheckedServer::start(&[]);
+    configure(&server, Path::new("backups"), SMALL_RESERVE);
+    let oldest = wait_for_backups(&server, 1).remove(0);
+    let older = back_up_now(&server);
+    configure_section(&server, "enabled = false");
+    assert_fails(&server, "backups create", "backups are off");
+    make_older(&oldest, 96);
+    make_older(&older, 72);
+
+    configure_section(&server, &format!("{SMALL_RESERVE}\nkeep_count = 1"));
+    let replaced = wait_for_backups(&server, 3).remove(0);
+    let newest = back_up_now(&server);
+    assert_eq!(wait_for_backups(&server, 3), [newest, older, oldest]);
+    assert!(!replaced.exists());
     stop(server);
 }
 
@@ -455,7 +503,9 @@ fn check_says_where_backups_do_not_apply() {
     let database = [("STENTOR__STORE__ENGINE", "postgres"), ("STENTOR__STORE__URL", &url)];
     let bucket = [("STENTOR__S3__BUCKET", "files"), ("STENTOR__S3__ENDPOINT", &endpoint)];
     for (settings, expected) in [
-        (Vec::new(), "backups: none are scheduled"),
+        (Vec::new(), "data/backups"),
+        (vec![("STENTOR__BACKUPS__ENABLED", "false")], "backups: none are scheduled (backups.enabled)"),
+        (database.to_vec(), "backups: none are scheduled (backups.folder)"),
         (on("backups"), "backups: one every 24 hours, the last 7 kept in "),
         (on("file/backups"), "cannot be written to"),
         (on("uploads/backups"), "is inside the data that a backup copies"),
@@ -463,6 +513,7 @@ fn check_says_where_backups_do_not_apply() {
         ([&on("backups")[..], &database, MEMBER].concat(), "has no effect in a cluster"),
     ] {
         let mut command = stentor(folder, &["check"]);
+        command.env_remove("STENTOR__BACKUPS__ENABLED");
         command.env_remove("AWS_ACCESS_KEY_ID").env_remove("AWS_SECRET_ACCESS_KEY");
         let output = command.envs(settings).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

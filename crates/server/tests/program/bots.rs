@@ -69,7 +69,7 @@ fn agent_gets_the_form_but_no_account() {
     let folder = initialised();
     let (_server, port) = serve(folder.path(), &[("STENTOR__LISTEN__C2S", ANY_PORT)]);
     let mut agent = starttls(port);
-    let fields = "<username>newcomer</username><password>secret</password>";
+    let fields = "<username>newcomer</username><password>a long secret</password>";
     for (kind, content, expected) in [("get", "", "<username/>"), ("set", fields, "<service-unavailable")] {
         agent.send(&format!(
             "<iq type='{kind}' id='r'><query xmlns='jabber:iq:register'>{content}</query></iq>"

@@ -27,7 +27,6 @@ impl FakeClock {
             ("FAKETIME_NO_CACHE", "1"),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
             ("NO_FAKE_STAT", "1"),
-            ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30"),
             ("STENTOR__WEB__ACCOUNT", "true"),
         ]);
         (clock, console)
@@ -82,6 +81,32 @@ fn remaining(server: &CheckedServer, file: &str) -> [bool; 3] {
     let archive = String::from_utf8(server.command(&["archive", "export", JULIET]).stdout).unwrap();
     let has_account = server.command(&["user", "show", "tybalt@example.org"]).status.success();
     [web::is_served(server, file), archive.contains("today"), has_account]
+}
+
+/// 0.5.0 kept files for 30 days, however long the archive was kept.
+#[test]
+#[ignore = "needs libfaketime"]
+fn file_lasts_as_long_as_the_archive_and_at_least_30_days() {
+    for (archive_days, last_day, is_archived_then) in [(7, 29, false), (90, 89, true)] {
+        let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+        let file = store_data(&server);
+        change_file(&server, |text| {
+            text.replace("archive_days = 365", &format!("archive_days = {archive_days}"))
+        });
+        let restart = |server, day| {
+            let server = clock.restart(server, day);
+            server.command(&["clock", "confirm"]);
+            clock.restart(server, day)
+        };
+        let server = restart(server, last_day);
+        wait_for("the message is kept as long as the archive", || {
+            remaining(&server, &file)[1] == is_archived_then
+        });
+        assert!(web::is_served(&server, &file), "{archive_days}");
+        let server = restart(server, last_day + 2);
+        wait_for("the file expires", || !web::is_served(&server, &file));
+        stop(server);
+    }
 }
 
 #[test]

@@ -111,6 +111,45 @@ fn plan_with_unserved_domain(server: &CheckedServer, source: &Path) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
+fn offers(server: &CheckedServer, domain: &str, mechanism: &str) -> bool {
+    TestClient::starttls(server, address("moving"), domain).1.contains(&format!(">{mechanism}<"))
+}
+
+#[test]
+fn imported_domain_offers_only_mechanisms_with_keys_until_it_names_its_own() {
+    let offered = |server: &CheckedServer| {
+        ["SCRAM-SHA-512", "SCRAM-SHA-256", "SCRAM-SHA-1", "PLAIN"]
+            .map(|name| offers(server, "example.org", name))
+    };
+    let server = CheckedServer::start(&[]);
+    assert_eq!(offered(&server), [true; 4]);
+    let source = folder_with(&server, &[("example%2eorg/accounts/romeo.dat", KEYS)]);
+    assert_eq!(run(&server, "import", &[], &source)["settings"], json!([]));
+    assert_eq!(offered(&server), [false, false, true, true]);
+    assert!(offers(&server, "example.net", "SCRAM-SHA-512"));
+    let server = server.kill_and_restart();
+    assert_eq!(offered(&server), [false, false, true, true]);
+
+    let own = "[[host]]\nmechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-1']\n";
+    change_file(&server, |text| text.replacen("[[host]]\n", own, 1));
+    assert_succeeds(&server, "reload");
+    assert_eq!(offered(&server), [false, true, true, false]);
+    let needed = run(&server, "import", &[], &source)["settings"].to_string();
+    assert!(needed.contains(r#"mechanisms = [\"SCRAM-SHA-1\"] in the [[host]]"#), "{needed}");
+    stop(server);
+}
+
+/// 0.5.0 would drop the record, and its members would offer other mechanisms.
+#[test]
+fn import_during_an_upgrade_names_the_mechanisms_to_set() {
+    let server = CheckedServer::start(&[]).kill_and_unpack(&crate::released::golden("2da2d77/fjall.tar.gz"));
+    let source = folder_with(&server, &[("example%2eorg/accounts/newcomer.dat", KEYS)]);
+    let report = run(&server, "import", &[], &source);
+    assert!(report["settings"][0].as_str().unwrap().starts_with(MECHANISMS), "{report}");
+    assert!(offers(&server, "example.org", "SCRAM-SHA-512"));
+    stop(server);
+}
+
 /// The results of a query to an archive.
 fn after(client: &mut TestClient, archive: &str, id: &str) -> String {
     let page = format!("<set xmlns='http://jabber.org/protocol/rsm'><after>{id}</after></set>");
@@ -130,7 +169,8 @@ fn users_find_their_data_after_an_import() {
         planned["left_out"]["contacts: the address is invalid"]["names"],
         json!(["juliet@example.org a b@c"])
     );
-    assert!(planned["settings"][0].as_str().unwrap().starts_with(MECHANISMS), "{planned}");
+    assert_eq!(planned["settings"], json!([]));
+    assert!(offers(&server, "example.org", "SCRAM-SHA-512"));
     assert_eq!(run(&server, "import", &[], &source), planned);
 
     let (mut romeo, _) = TestClient::starttls(&server, address("moving"), "example.org");
@@ -449,7 +489,8 @@ fn dry_run_names_the_host_and_port_of_old_links() {
 #[test]
 fn dry_run_names_the_profile_of_a_stored_domain() {
     let server = CheckedServer::start(&[]);
-    change_file(&server, |text| text + PROFILE);
+    let mechanisms = "mechanisms = ['SCRAM-SHA-256', 'SCRAM-SHA-1', 'PLAIN', 'EXTERNAL']\n";
+    change_file(&server, |text| text + PROFILE + mechanisms);
     assert_succeeds(&server, "reload");
     assert_succeeds(&server, "domain create stored.example");
     let files = [

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::console_client::{ConsoleFixture, JULIET};
 use crate::console_steps::{ConsoleUser, members};
-use crate::domains::{assert_fails, assert_succeeds, change_file};
+use crate::domains::{assert_fails, assert_succeeds};
 use crate::sheet::{apply, export, groups_of, import};
 
 const ANN: &str = "ann@example.org";
@@ -141,8 +141,6 @@ fn group_of_everybody_and_deleted_accounts_stay_out_of_the_lists() {
     let file = export(server);
     assert!(file.contains(ANN) && !file.contains("Everybody"), "{file}");
     assert_eq!(admin.follow(&admin.open("accounts?domain=example.org"), "Export CSV"), file);
-    change_file(server, |text| text + "[admin]\nundo_delete_days = 30\n");
-    assert_succeeds(server, "reload");
     assert_eq!(warnings_of(&console, &format!("user trash {ANN}")), "");
     assert!(!export(server).contains(ANN));
     let report = import(server, &file, &[]);

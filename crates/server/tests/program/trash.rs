@@ -16,7 +16,6 @@ use crate::domains::{assert_fails, assert_succeeds, change_file, stop};
 use crate::providers;
 
 const ROMEO: &str = "romeo@example.org";
-const UNDO: (&str, &str) = ("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30");
 
 fn addresses(server: &CheckedServer, command: &str) -> Vec<String> {
     let list = server.run_json(&["user", command]);
@@ -39,13 +38,15 @@ fn deleted_account_returns_with_its_messages_and_groups() {
     wait_for("the group", || roster(server, ROMEO).contains(JULIET));
     wait_for("the room", || server.run_json(&["user", "owned-rooms", ROMEO])["rooms"][0].is_string());
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
+    change_file(server, |text| text + "[admin]\nundo_delete_days = 0\n");
+    assert_succeeds(server, "reload");
     let deletion_form = || admin.follow(&admin.open(&format!("accounts?show={ROMEO}")), "Delete");
     assert!(
         deletion_form().contains("cannot be undone") && deletion_form().contains("1 room will have no owner")
     );
-    assert_fails(server, &format!("user trash {ROMEO}"), "set admin.undo_delete_days");
+    assert_fails(server, &format!("user trash {ROMEO}"), "admin.undo_delete_days is 0");
 
-    change_file(server, |text| text + "[admin]\nundo_delete_days = 30\n");
+    change_file(server, |text| text.replace("undo_delete_days = 0\n", ""));
     assert_succeeds(server, "reload");
     let form = deletion_form();
     assert!(form.contains("undo this for 30 days") && form.contains("club@rooms.example.org"), "{form}");
@@ -89,7 +90,7 @@ fn deleted_account_returns_with_its_messages_and_groups() {
 
 #[test]
 fn new_owner_of_a_deleted_name_inherits_nothing_through_an_export() {
-    let old = CheckedServer::start(&[UNDO]);
+    let old = CheckedServer::start(&[]);
     old.ensure_account(JULIET);
     old.ensure_account(ROMEO);
     assert_succeeds(&old, &format!("user befriend {JULIET} {ROMEO}"));
@@ -120,7 +121,7 @@ fn new_owner_of_a_deleted_name_inherits_nothing_through_an_export() {
 
 #[test]
 fn own_deletion_can_be_undone() {
-    let console = ConsoleFixture::with(&[ON[0], UNDO]);
+    let console = ConsoleFixture::with(&[ON[0]]);
     let juliet = AccountBrowser::log_in(&console, "juliet", PASSWORD).unwrap();
     assert!(
         juliet
@@ -147,7 +148,7 @@ fn overdue(backup: &str, time: &str) -> String {
 
 #[test]
 fn account_is_erased_when_its_time_is_over() {
-    let server = CheckedServer::start(&[UNDO]);
+    let server = CheckedServer::start(&[]);
     let backup = || String::from_utf8(server.command(&["backup", "-"]).stdout).unwrap();
     let [leaver, namesake, waiting] =
         ["leaver", "namesake", "waiting"].map(|name| format!("{name}@example.org"));
@@ -174,7 +175,7 @@ fn account_is_erased_when_its_time_is_over() {
 
 #[test]
 fn login_provider_cannot_restore_an_account() {
-    let server = CheckedServer::start(&[UNDO]);
+    let server = CheckedServer::start(&[]);
     let service = MockService::start();
     providers::configure(&server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), "");
     let log_in = || providers::plain(&server, "ann@example.net", PASSWORD).1;
@@ -188,8 +189,27 @@ fn login_provider_cannot_restore_an_account() {
 }
 
 #[test]
-fn new_installation_can_undo_deletions() {
-    let folder = stentor_testkit::program::initialised();
-    let settings = fs::read_to_string(folder.path().join("stentor.toml")).unwrap();
-    assert!(settings.contains("\nundo_delete_days = 30\n"));
+fn deletion_in_an_app_can_be_undone() {
+    let server = CheckedServer::start(&[]);
+    server.ensure_account(JULIET);
+    server.ensure_account(ROMEO);
+    assert_succeeds(&server, &format!("user befriend {JULIET} {ROMEO}"));
+    let [mut phone, mut laptop] = ["phone", "laptop"]
+        .map(|name| TestClient::bound(&server, address("trash"), &format!("{JULIET}/{name}")));
+    phone.send("<iq type='set' id='end'><query xmlns='jabber:iq:register'><remove/></query></iq>");
+    let [asking, other] = [&mut phone, &mut laptop].map(TestClient::read_to_end);
+    assert!(asking.contains("type='result'") && asking.contains("the account was deleted"), "{asking}");
+    assert!(!other.contains("id='end'") && other.contains("the account was deleted"), "{other}");
+    drop((phone, laptop));
+
+    let server = server.kill_and_restart();
+    assert_eq!([addresses(&server, "list"), addresses(&server, "deleted")], [[ROMEO], [JULIET]]);
+    assert_succeeds(&server, &format!("user restore {JULIET}"));
+    assert!(roster(&server, JULIET).contains(ROMEO));
+
+    // Commands still erase at once.
+    assert_succeeds(&server, &format!("user delete {JULIET}"));
+    assert_succeeds(&server, &format!("user delete-many {ROMEO}"));
+    assert!(addresses(&server, "list").is_empty() && addresses(&server, "deleted").is_empty());
+    stop(server);
 }

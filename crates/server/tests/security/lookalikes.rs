@@ -16,7 +16,7 @@ fn register(server: &CheckedServer, username: &str) -> String {
 
 #[test]
 fn s091_similar_name_is_refused() {
-    let server = CheckedServer::start(&[("STENTOR__HOST__1__REFUSE_LOOKALIKES", "true")]);
+    let server = CheckedServer::start(&[]);
     let _healthy = CanaryClient::start(&server);
     // The rule does not apply to accounts that the administrator creates, or to names on another host.
     server.ensure_account("paypal@example.net");
@@ -52,8 +52,27 @@ fn s091_similar_name_is_refused() {
     // The name of a removed account is free again.
     assert!(server.command(&["user", "remove", "paypal@example.net"]).status.success());
     assert!(register(&server, "paypa1").contains("type='result'"));
-    // The setting is off, which is the default.
-    let server = CheckedServer::start(&[]);
+    // The setting is off.
+    let server = CheckedServer::start(&[("STENTOR__HOST__1__REFUSE_LOOKALIKES", "false")]);
     server.ensure_account("paypal@example.net");
     assert!(register(&server, "paypa1").contains("type='result'"));
+}
+
+/// Such an invitation may also be from a time when lookalikes were allowed.
+#[test]
+fn invited_guest_keeps_a_reserved_name_that_has_a_lookalike() {
+    let server = CheckedServer::start(&[]);
+    let invited = server.run_json(&["invite", "--host", "example.net", "--name", "mamie"]);
+    server.ensure_account("marnie@example.net");
+    assert!(!register(&server, "mamie").contains("type='result'"));
+    let token = invited["uri"].as_str().unwrap().split_once("preauth=").unwrap().1;
+    let (mut guest, _) = TestClient::starttls(&server, address("S091 guest"), "example.net");
+    let fields = format!("<username>mamie</username><password>{PASSWORD}</password>");
+    for request in [
+        format!("<preauth xmlns='urn:xmpp:pars:0' token='{token}'/>"),
+        format!("<query xmlns='jabber:iq:register'>{fields}</query>"),
+    ] {
+        guest.send(&format!("<iq type='set' id='1'>{request}</iq>"));
+        assert!(guest.read_until(">").contains("type='result'"), "{request}");
+    }
 }

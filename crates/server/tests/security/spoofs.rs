@@ -182,7 +182,7 @@ fn own_requests(server: &CheckedServer) {
     owner.sync();
     for privileged in [
         "<query xmlns='jabber:iq:roster'><item jid='evil@example.org' subscription='both'/></query>",
-        "<query xmlns='jabber:iq:register'><username>s118</username><password>evil</password></query>",
+        "<query xmlns='jabber:iq:register'><username>s118</username><password>an evil password</password></query>",
         "<query xmlns='jabber:iq:register'><remove/></query>",
         "<query xmlns='jabber:iq:private'><x xmlns='urn:evil'/></query>",
         "<block xmlns='urn:xmpp:blocking'><item jid='evil@example.org'/></block>",

@@ -301,6 +301,10 @@ fn upload_slot_is_refused_without_free_space() {
 #[test]
 fn uploads_are_deleted_with_their_account() {
     let server = start();
+    let file = server.folder().join("stentor.toml");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + "[admin]\nundo_delete_days = 0\n")
+        .unwrap();
+    assert!(server.command(&["reload"]).status.success());
     let online = |server: &CheckedServer, name: &str| {
         let added = server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);
         assert!(added.status.success(), "{added:?}");

@@ -59,9 +59,11 @@ impl TestClient {
     /// Logs in, and opens the stream again. The new features have been read.
     pub fn authenticated(server: &CheckedServer, from: IpAddr, jid: &str) -> Self {
         let (local, domain) = jid.split_once('@').expect("a bare JID");
-        let (mut client, _) = Self::starttls(server, from, domain);
+        let (mut client, features) = Self::starttls(server, from, domain);
+        // A domain with imported accounts may offer only the weaker one.
+        let mechanism = if features.contains(">SCRAM-SHA-256<") { "SCRAM-SHA-256" } else { "SCRAM-SHA-1" };
         client
-            .authenticate("SCRAM-SHA-256", local, PASSWORD, &ClientChannelBinding::None)
+            .authenticate(mechanism, local, PASSWORD, &ClientChannelBinding::None)
             .expect("the password is right");
         client
     }

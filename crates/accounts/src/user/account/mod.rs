@@ -11,6 +11,7 @@ mod password_reset;
 mod removal;
 mod removed_names;
 mod revoked_sessions;
+mod self_deletion;
 mod sender_history;
 mod trash;
 mod xep_0077_registration;

@@ -52,6 +52,9 @@ impl User {
         let users_may_delete = self.host.as_ref().is_some_and(|host| host.users_delete_account);
         check_self_removal(users_may_delete, self.has_role(request.now))
             .map_err(|error| StanzaError::new(StanzaCondition::NotAllowed).with_text(error.to_string()))?;
+        if self.hosts.can_undo_deletion && !stentor_xmpp::is_guest(&self.jid) {
+            return self.request_deletion(request, effects);
+        }
         let finish = |user: &mut Self, request: &IqRequest<'_>, effects: &mut Effects| {
             if let Some(index) = request.origin.client() {
                 user.reply(index, &request.stanza.result_reply(None), effects);

@@ -67,6 +67,7 @@ fn change(
             disabled::disable(user, now, DisabledRecord::new(now.unix, cause, reason, None), all, effects);
         }
         AccessRequest::TrashAccount(TrashAccount { erase_at }) if user.account.is_some() => {
+            user.confirm_deletion(effects);
             trash::trash(user, now, erase_at, all, effects);
         }
         _ => return Err(StanzaCondition::ItemNotFound.into()),

@@ -44,7 +44,6 @@ pub(super) use storage::UploadError;
 pub use storage::UploadedFile;
 pub use transfer::stored_file_name;
 
-use crate::limits::UNSERVED_DOMAIN_TTL;
 use body::UploadBody;
 use bucket::BucketStorage;
 use folder::FolderStorage;
@@ -211,11 +210,11 @@ impl UploadManager {
     }
 
     /// The limits for the files of an account. If its domain is not served any more, the account cannot upload new
-    /// files.
+    /// files. Its files stay, as its messages do: the domain may be missing in the configuration by mistake.
     fn quota(&self, account: &str) -> UploadQuota {
         self.quotas.quota(expiry_index::domain(account)).unwrap_or(UploadQuota {
             bytes_max: 0,
-            retention: UNSERVED_DOMAIN_TTL,
+            retention: Duration::MAX,
             outlives_account: false,
         })
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession};
-use stentor_admin::operations::transfer::{Describe, DomainImportSettings};
+use stentor_admin::inputs::DomainInput;
+use stentor_admin::operations::transfer::{Describe, DomainImportSettings, RecordKeyless};
 use stentor_entities::DryRun;
 use stentor_entity_core::{ArchiveRetention, HostProfile, Hosts, UserLimits};
 use stentor_transfer::{TransferCredentials, TransferOwner};
@@ -42,6 +43,11 @@ impl SourceDomain {
     /// Returns the `mechanisms` setting that the domain needs so that all clients can log in, if it lacks it.
     fn mechanisms(&self) -> Option<String> {
         let usable = usable_mechanisms(&self.facts.mechanisms, &self.missing_hashes.lock())?;
+        // A domain only leaves mechanisms out. It never offers one that the operator has not allowed.
+        let is_allowed = usable.iter().all(|name| self.facts.mechanisms.contains(name));
+        if self.facts.adapts_mechanisms && is_allowed {
+            return None;
+        }
         Some(format!("mechanisms = {usable:?}"))
     }
 }
@@ -64,6 +70,14 @@ fn usable_mechanisms(offered: &[String], missing_hashes: &BTreeSet<&str>) -> Opt
         }
     }
     Some(usable)
+}
+
+/// The days for which a domain has the messages that link to files. For ever counts as the longest `keep_days`.
+fn message_days(facts: &DomainImportSettings) -> u64 {
+    match facts.archive_days {
+        Some(0) | None => stentor_config::UploadConfig::default().keep_days,
+        Some(days) => days.into(),
+    }
 }
 
 fn domain_role(owner: &TransferOwner) -> &'static str {
@@ -128,10 +142,7 @@ impl SourceDomains {
     pub(super) fn add(&mut self, owner: &TransferOwner, cli_session: &CliSession) -> Result<(), CliError> {
         let role = domain_role(owner);
         let Entry::Vacant(vacant) = self.0.entry((role, owner.domain().to_owned())) else { return Ok(()) };
-        let facts = call(
-            cli_session,
-            &Describe { domain: stentor_admin::inputs::DomainInput(owner.domain().to_owned()) },
-        )?;
+        let facts = call(cli_session, &Describe { domain: DomainInput(owner.domain().to_owned()) })?;
         let archive = facts.archive_days.map_or(ArchiveRetention::Off, |days| {
             if days == 0 { ArchiveRetention::Forever } else { ArchiveRetention::Days(days) }
         });
@@ -199,6 +210,18 @@ impl SourceDomains {
         parents.find(|parent| self.0.contains_key(&("accounts", (*parent).to_owned())))
     }
 
+    /// Tells the server for which mechanisms the imported accounts have no keys.
+    pub(super) fn record_keyless(&self, cli_session: &CliSession) -> Result<(), CliError> {
+        for ((_, name), domain) in &self.0 {
+            let mechanisms =
+                Vec::from_iter(domain.missing_hashes.lock().iter().map(|hash| format!("SCRAM-{hash}")));
+            if domain.facts.adapts_mechanisms && !mechanisms.is_empty() {
+                call(cli_session, &RecordKeyless { domain: DomainInput(name.clone()), mechanisms })?;
+            }
+        }
+        Ok(())
+    }
+
     /// All settings that are missing.
     pub(super) fn missing_settings(&self) -> Vec<String> {
         let logins = self.0.iter().filter_map(|((_, name), domain)| {
@@ -228,7 +251,10 @@ impl SourceDomains {
                     "{name} keeps archives forever. If the old server deleted them, set archive_days."
                 ));
             }
-            if has_files && let Some(days) = facts.file_days {
+            if has_files
+                && let Some(days) = facts.file_days
+                && days < message_days(facts)
+            {
                 notes.push(format!(
                     "{name} deletes files {days} days after the import, as set by upload.keep_days."
                 ));

@@ -126,6 +126,8 @@ fn import(
         }
         run.import_owner(owner, domain)
     });
+    let done =
+        done.and_then(|()| if arguments.dry_run { Ok(()) } else { Ok(domains.record_keyless(cli_session)?) });
     done.map_err(|TransferAbortError(mut cli_error)| {
         if !arguments.dry_run {
             cli_error.message += "\nrun the same command again to continue the import";

@@ -36,10 +36,23 @@ fn too_many_requests_stop_only_their_sender() {
 }
 
 #[test]
-fn minimum_password_length_applies_to_every_interface() {
-    let api = ApiFixture::start(&[("STENTOR__AUTH__PASSWORD_LENGTH_MIN", "6")]);
+fn configured_minimum_password_length_applies_to_every_interface() {
+    check_passwords(Some("6"), &[("a", "ééééé", false, false), ("b", "éééééé", true, true)]);
+    check_passwords(Some("0"), &[("a", "1", true, true)]);
+}
+
+#[test]
+fn default_minimum_password_length_applies_only_to_users() {
+    check_passwords(None, &[("a", "123456789", true, false), ("b", "1234567890", true, true)]);
+}
+
+/// Each case has a name, a password, and whether the API and an app accept it. Only the last may be accepted in an app.
+fn check_passwords(length_min: Option<&str>, cases: &[(&str, &str, bool, bool)]) {
+    let setting = length_min.map(|length| ("STENTOR__AUTH__PASSWORD_LENGTH_MIN", length));
+    let api = ApiFixture::start(setting.as_slice());
+    let refusal = format!("at least {} characters", length_min.unwrap_or("10"));
     api.server.ensure_account(JULIET);
-    for (name, password, is_accepted) in [("a", "ééééé", false), ("b", "éééééé", true)] {
+    for &(name, password, is_accepted_by_api, is_accepted_in_app) in cases {
         let added = api.call_with_token(
             &api.token,
             "user.add",
@@ -54,7 +67,7 @@ fn minimum_password_length_applies_to_every_interface() {
             ));
             let is_chosen =
                 (client.read_until("id='chosen'") + &client.read_until(">")).contains("type='result'");
-            assert!(is_chosen || client.read_until("</iq>").contains("at least 6 characters"));
+            assert!(is_chosen || client.read_until("</iq>").contains(&refusal));
             is_chosen
         };
         let registered =
@@ -62,7 +75,7 @@ fn minimum_password_length_applies_to_every_interface() {
         let changed = choose(&mut api.online(JULIET), "juliet");
         assert_eq!(
             [added.0 == 200, table["created"] == 1, registered, changed],
-            [is_accepted; 4],
+            [is_accepted_by_api, is_accepted_by_api, is_accepted_in_app, is_accepted_in_app],
             "{added:?}"
         );
     }

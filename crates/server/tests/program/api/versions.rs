@@ -14,7 +14,7 @@ struct OldBackend {
 
 impl OldBackend {
     fn start() -> Self {
-        let api = ApiFixture::start(&[("STENTOR__ADMIN__UNDO_DELETE_DAYS", "30")]);
+        let api = ApiFixture::start(&[]);
         for jid in [JULIET, ROMEO] {
             api.server.ensure_account(jid);
         }

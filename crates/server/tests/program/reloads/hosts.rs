@@ -18,7 +18,7 @@ pub(super) const ROWS: &[ReloadCase] = &[
     ("host.users_delete_account", "false", |fixture| !deletes_own_account(fixture)),
     ("host.direct_chats", "false", only_backend_writes_directly),
     ("host.anonymous", "true", guest_is_served),
-    ("host.refuse_lookalikes", "true", lookalike_is_refused),
+    ("host.refuse_lookalikes", "false", lookalike_is_accepted),
     ("host.removed_name_days", "0", removed_name_is_free),
     ("host.room_creators", "'operator'", |fixture| !creates_room(fixture)),
     ("host.node_creators", "'operator'", |fixture| !creates_node(fixture)),
@@ -180,8 +180,8 @@ fn only_backend_writes_directly(fixture: &ReloadFixture) -> bool {
     send_iq(&mut client, "away@example.org/phone", "set", call).contains("<forbidden ")
 }
 
-fn lookalike_is_refused(fixture: &ReloadFixture) -> bool {
-    !registers(fixture, "lookalike", "ju1iet")
+fn lookalike_is_accepted(fixture: &ReloadFixture) -> bool {
+    registers(fixture, "lookalike", "ju1iet")
 }
 
 fn removed_name_is_free(fixture: &ReloadFixture) -> bool {
@@ -196,7 +196,12 @@ fn deletes_own_account(fixture: &ReloadFixture) -> bool {
     fixture.server.allow_loaded("after a deletion");
     let mut leaver = TestClient::bound(&fixture.server, address("leaver"), "leaver@example.org/a");
     let removal = "<query xmlns='jabber:iq:register'><remove/></query>";
-    send_iq(&mut leaver, "", "set", removal).contains("type='result'")
+    let is_deleted = send_iq(&mut leaver, "", "set", removal).contains("type='result'");
+    if is_deleted {
+        // The name is needed again.
+        assert!(fixture.server.command(&["user", "remove", "leaver@example.org"]).status.success());
+    }
+    is_deleted
 }
 
 fn is_contact(fixture: &ReloadFixture, kind: &str) -> bool {

@@ -55,6 +55,7 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.upload.keep_days", "its effect takes a day, and it is read with account_bytes_max"),
     ("host.upload.keep_after_deletion", "it needs the public port: the folder api/erasure"),
     ("web.uploads_bytes_max", "it needs the public port: concerns.rs"),
+    ("backups.enabled", "it needs a backup: backups.rs"),
     ("backups.folder", "it needs a backup: backups.rs"),
     ("backups.keep_count", "it needs a backup: backups.rs"),
     ("backups.reserve_bytes", "it needs a backup: backups.rs"),
