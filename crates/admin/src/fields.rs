@@ -47,13 +47,14 @@ pub enum FieldKind {
 }
 
 impl OperationEntry {
-    /// The fields of its input, in the order of the command's arguments.
+    /// The fields of its input, in the order of the command's arguments, without the deprecated ones.
     pub fn fields(&self) -> Vec<InputField> {
         let schema = self.input_schema();
         let is_required = |name: &str| list(schema.get("required")).any(|required| required == name);
         let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+        let current = properties.filter(|(_, property)| property.get("deprecated").is_none());
         let mut fields: Vec<_> =
-            properties.map(|(name, property)| field(name, property, is_required(name))).collect();
+            current.map(|(name, property)| field(name, property, is_required(name))).collect();
         let command = (self.arguments)(clap::Command::new(self.metadata.name));
         let position = |name: &str| command.get_arguments().position(|argument| argument.get_id() == name);
         let setting = |name: &str| schema.get("properties")?.get(name)?.get("x-setting")?.as_u64();

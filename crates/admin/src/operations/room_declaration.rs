@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::EntityKey;
+use stentor_engine::{EntityKey, FormatLevel};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     DeclaredPerson, RoomDeclaration, RoomDeclared, UserCreatedPolicy,
@@ -31,7 +31,7 @@ use crate::{
 
 /// Create or change a room with its settings and members, in one step that can be repeated
 ///
-/// Settings and people that are not named stay as they are. A new room is a private chat: hidden, only for members, and
+/// Settings and people that are not named stay as they are, and so do bans. A new room is a private chat: hidden, only for members, and
 /// its members get its messages without joining. A member without a nickname gets the name in their profile.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
@@ -62,11 +62,13 @@ pub struct Set {
     #[arg(long)]
     #[serde(default)]
     pub remove_others: bool,
-    /// Leave people who are banned from the room banned, even if they are named
-    #[arg(long)]
+    /// No effect: people who are banned from the room always stay banned
+    #[arg(long, hide = true)]
     #[serde(default)]
+    #[schemars(extend("deprecated" = true))]
     pub keep_bans: bool,
-    /// The action for a room that a user has created, for example by joining its address first [default: keep]
+    /// The action for a room that a user has created, for example by joining its address first [default: refuse, unless
+    /// that user is named as an owner, or people are only removed]
     #[arg(long, value_name = "ACTION")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_user_created: Option<UserRoomAction>,
@@ -109,12 +111,21 @@ pub struct DeclaredRoom {
 }
 
 impl Set {
-    fn policy(&self) -> UserCreatedPolicy {
+    /// Below format level 8, no room knows its creator.
+    fn policy(&self, level: FormatLevel) -> UserCreatedPolicy {
         match self.if_user_created {
+            None if level >= FormatLevel::NEWEST && !self.is_only_removal() => UserCreatedPolicy::RefuseUnnamed,
             None | Some(UserRoomAction::Keep) => UserCreatedPolicy::Keep,
             Some(UserRoomAction::Refuse) => UserCreatedPolicy::Refuse,
             Some(UserRoomAction::TakeOver) => UserCreatedPolicy::TakeOver,
         }
+    }
+
+    /// True if the call only removes people. A refusal would leave them in the room.
+    fn is_only_removal(&self) -> bool {
+        (self.remove_others || !self.remove.is_empty())
+            && self.ranked().next().is_none()
+            && changes(&self.settings, &self.values).is_empty()
     }
 
     fn ranked(&self) -> impl Iterator<Item = (&RoomMemberInput, RoomAffiliation)> {
@@ -139,8 +150,7 @@ impl Operation for Set {
         let ranked = self.ranked().map(|(person, rank)| format!("{} {}", rank.name(), person.jid));
         parts.extend(audited_people(ranked.chain(self.remove.iter().map(|jid| format!("none {jid}")))));
         parts.extend(self.remove_others.then(|| "remove others".to_owned()));
-        parts.extend(self.keep_bans.then(|| "keep bans".to_owned()));
-        parts.extend((self.policy() == UserCreatedPolicy::TakeOver).then(|| "take over".to_owned()));
+        parts.extend((self.if_user_created == Some(UserRoomAction::TakeOver)).then(|| "take over".to_owned()));
         OperationTarget::room(&self.room).detail(parts.join(", "))
     }
 
@@ -190,8 +200,8 @@ impl Operation for Set {
             settings: settings.map(|setting| (setting.name, setting.value)).collect(),
             people,
             removes_others: self.remove_others,
-            keeps_bans: self.keep_bans,
-            if_user_created: self.policy(),
+            keeps_bans: true,
+            if_user_created: self.policy(context.administration.level()),
             notice: self.notice,
         };
         let room = EntityKey::Room(self.room.0.clone());
@@ -249,7 +259,7 @@ pub(super) fn audited_people(mut people: impl Iterator<Item = String>) -> Vec<St
 /// The warnings that people whom the caller has not named may read the room.
 fn room_warnings(declaration: &RoomDeclaration, declared: &RoomDeclared) -> Vec<String> {
     let mut warnings = Vec::new();
-    if declared.was_user_created && declaration.if_user_created == UserCreatedPolicy::Keep {
+    if declared.was_user_created && declaration.if_user_created != UserCreatedPolicy::TakeOver {
         warnings.push(
             "a user has created this room, and has chosen its other people and settings; \
              `if_user_created` can refuse such a room, or take it over"

@@ -39,6 +39,8 @@ pub enum UserCreatedPolicy {
     Refuse,
     /// It applies as to a new one. Only the messages of a room stay.
     TakeOver,
+    /// It is refused if the room knows its creator, and does not name that person as an owner. From format level 8.
+    RefuseUnnamed,
 }
 
 impl UserCreatedPolicy {

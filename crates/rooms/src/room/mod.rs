@@ -102,6 +102,8 @@ pub struct Room {
     created_at: u64,
     /// True if a user has created it, and no backend has taken it over.
     is_user_created: bool,
+    /// The occupant id of the user who has created it. `None` also in a room from before format level 8.
+    creator: Option<Box<str>>,
     config: RoomConfig,
     /// The key for the ids of occupants.
     occupant_id_key: OccupantIdKey,
@@ -163,6 +165,7 @@ impl Entity for Room {
             expiry: ArchiveExpiry::default(),
             created_at: 0,
             is_user_created: false,
+            creator: None,
             config: RoomConfig::default(),
             occupant_id_key: OccupantIdKey::default(),
             subject: None,

@@ -47,7 +47,7 @@ impl Room {
     ) -> Result<RoomDeclared, StanzaError> {
         let is_created = !self.lifecycle.exists();
         let was_user_created = self.is_user_created;
-        let is_takeover = self.check_takeover(declaration.if_user_created)?;
+        let is_takeover = self.check_takeover(declaration)?;
         let base = if is_created || is_takeover {
             self.initial_config(private_chat(), effects)
         } else {

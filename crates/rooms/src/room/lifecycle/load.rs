@@ -9,7 +9,7 @@ use crate::room::rights::VoiceTable;
 use crate::room::{Room, RoomFact, RoomMemberTable, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stentor_engine::{
+use stentor_engine::{FormatLevel, 
     CommandReply, Effects, EntityCommand, LOG, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite,
     StoredRecord,
 };
@@ -127,6 +127,7 @@ impl Room {
             self.occupant_id_key = OccupantIdKey::from_stored(&room_record.secret);
             self.created_at = room_record.at;
             self.is_user_created = room_record.is_user_created;
+            self.creator = room_record.creator;
             self.delivery.begin_at(room_record.at);
             if room_record.is_locked {
                 RoomTimer::Unlock.set(LOCK_TIMEOUT, effects);
@@ -175,6 +176,12 @@ impl Room {
         self.members.forget_affiliations();
         self.delivery.begin_at(now.unix);
         self.occupant_id_key = OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix);
+        self.creator = match owner {
+            Some(user) if is_user_created && self.hosts.level >= FormatLevel::NEWEST => {
+                Some(self.occupant_id_key.occupant_id(user).to_string().into())
+            }
+            _ => None,
+        };
         self.lifecycle = RoomLifecycle::Locked;
         self.created_at = now.unix;
         self.ids = ArchiveIdCipher::default();
@@ -199,6 +206,7 @@ impl Room {
             secret: self.occupant_id_key.as_str().to_owned(),
             is_locked,
             is_user_created: self.is_user_created,
+            creator: self.creator.clone(),
         };
         put(ROOM_RECORD, &room_record, effects);
     }
@@ -269,6 +277,7 @@ impl Room {
         self.receipts = None;
         self.imported = None;
         self.is_user_created = false;
+        self.creator = None;
         self.members.forget_affiliations();
         self.history = RoomHistory::default();
         self.config = RoomConfig::default();

@@ -14,6 +14,9 @@ pub(super) struct RoomRecord {
     /// From format level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_user_created: bool,
+    /// The occupant id of that user, which needs no erasure as an address would. From format level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Box<str>>,
 }
 
 /// The last log id at the time when the room last became non-anonymous.

@@ -9,19 +9,21 @@ use crate::room::{Room, RoomFact};
 use stentor_engine::{Effects, Now};
 use stentor_entity_core::protocol::declarations::{RoomDeclaration, UserCreatedPolicy};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, RoomConfig};
-use stentor_xmpp::StanzaError;
+use stentor_xmpp::{BareJid, StanzaError};
 
 impl Room {
-    /// Returns true if a declaration with this policy takes the room over.
+    /// Returns true if a declaration takes the room over.
     ///
     /// # Errors
-    /// The policy refuses the room, or the room belongs to a group.
-    pub(super) fn check_takeover(&self, policy: UserCreatedPolicy) -> Result<bool, StanzaError> {
-        match policy {
+    /// Its policy refuses the room, or the room belongs to a group.
+    pub(super) fn check_takeover(&self, declaration: &RoomDeclaration) -> Result<bool, StanzaError> {
+        match declaration.if_user_created {
             _ if !self.is_user_created => Ok(false),
             UserCreatedPolicy::Keep => Ok(false),
-            UserCreatedPolicy::Refuse => Err(not_acceptable(format!(
-                "A user has created {}. Take it over, or choose another address.",
+            UserCreatedPolicy::RefuseUnnamed if !self.has_unnamed_creator(declaration) => Ok(false),
+            UserCreatedPolicy::Refuse | UserCreatedPolicy::RefuseUnnamed => Err(not_acceptable(format!(
+                "A user has created {}. Choose another address, or set `if_user_created` to `take_over`, which \
+                 removes its people and settings, or to `keep`.",
                 self.jid
             ))),
             UserCreatedPolicy::TakeOver if self.is_membership_managed() => {
@@ -29,6 +31,15 @@ impl Room {
             }
             UserCreatedPolicy::TakeOver => Ok(true),
         }
+    }
+
+    /// True if the room knows who has created it, and the declaration does not make that person an owner.
+    fn has_unnamed_creator(&self, declaration: &RoomDeclaration) -> bool {
+        let Some(creator) = self.creator.as_deref() else { return false };
+        let owners = declaration.people.iter().filter(|person| person.affiliation == RoomAffiliation::Owner);
+        !owners
+            .filter_map(|owner| BareJid::parse(&owner.jid).ok())
+            .any(|owner| self.occupant_id_key.occupant_id(&owner).to_string() == creator)
     }
 
     /// Like [`Self::wanted_members`], for the room as [`Self::take_over`] will leave it.
@@ -48,6 +59,7 @@ impl Room {
     /// Removes all people from the room, without a notice.
     pub(super) fn take_over(&mut self, now: Now, effects: &mut Effects) {
         self.is_user_created = false;
+        self.creator = None;
         self.put_room_record(effects);
         self.use_notice(None);
         let reason = Some("The service has taken over the room.");

@@ -3,7 +3,7 @@
 use super::declarations::{ALICE, CAROL, archive_of_room, declaration, describe, request};
 use super::subscribers::{self, texts};
 use super::{A, B, C, R, administers, configures, join, says};
-use stentor_engine::EntityKey;
+use stentor_engine::{EntityKey, FormatLevel};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     RoomDeclaration, RoomDeclared, SubscriptionState, UserCreatedPolicy,
@@ -45,6 +45,26 @@ fn users_room_is_kept_or_refused() {
         assert_eq!(sets(&mut scenario, &ticket(UserCreatedPolicy::Keep)), Some((true, true)));
     }
     assert_eq!(describe(&mut scenario, R, BOB).0, RoomAffiliation::Owner);
+}
+
+#[test]
+fn only_a_room_from_after_the_upgrade_is_refused_for_its_creator() {
+    for (level, is_refused) in [(FormatLevel::PREVIOUS, false), (FormatLevel::NEWEST, true)] {
+        let mut scenario = online();
+        scenario.hosts_mut().level = level;
+        scenario.reconfigures();
+        scenario.sends(B, &join("bob"));
+        configures(&mut scenario, B, &[]);
+        // The creator cannot hide behind another owner.
+        let items = format!("<item jid='{ALICE}' affiliation='owner'/><item jid='{BOB}' affiliation='admin'/>");
+        administers(&mut scenario, B, "set", &items);
+        scenario.hosts_mut().level = FormatLevel::NEWEST;
+        scenario.reconfigures();
+        scenario.room_dies(R);
+        let mut declared = ticket(UserCreatedPolicy::RefuseUnnamed);
+        declared.people[0].affiliation = RoomAffiliation::Owner;
+        assert_eq!(sets(&mut scenario, &declared).is_none(), is_refused, "{level}");
+    }
 }
 
 #[test]

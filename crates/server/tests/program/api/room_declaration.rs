@@ -174,12 +174,51 @@ fn users_room_causes_warnings_until_it_is_taken_over() {
         let declared = api.call("room.set", json!({ "room": ROOM, "if_user_created": action }));
         (declared["user_created"] == true, declared["warnings"].as_array().unwrap().len())
     };
-    assert_eq!(set(Value::Null), (true, 2));
+    assert_eq!(set("keep".into()), (true, 2));
     let refuse = json!({ "room": ROOM, "if_user_created": "refuse" });
     let (status, text) = refusal(&api, &api.token, "room.set", &refuse);
     assert!(status == 422 && text.contains("user has created"), "{status} {text}");
     assert_eq!(set("take_over".into()), (true, 0));
     assert_eq!(set("refuse".into()), (false, 0));
+    api.stop();
+}
+
+#[test]
+fn users_room_is_refused_unless_its_creator_is_an_owner_or_people_are_only_removed() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let mut juliet = api.online(JULIET);
+    send_iq(&mut juliet, ROOM, "set", "<subscribe xmlns='urn:xmpp:mucsub:0' nick='Juliet'/>");
+    for refused in [
+        json!({ "room": ROOM }),
+        json!({ "room": ROOM, "members": [JULIET] }),
+        json!({ "room": ROOM, "owners": [ROMEO], "remove_others": true }),
+        json!({ "room": ROOM, "roomname": "Order", "remove": [ROMEO] }),
+    ] {
+        let (status, text) = refusal(&api, &api.token, "room.set", &refused);
+        assert!(status == 422 && text.contains("user has created"), "{refused}: {status} {text}");
+    }
+    api.call("room.set", json!({ "room": ROOM, "owners": [JULIET], "members": [ROMEO] }));
+    api.call("room.set", json!({ "room": ROOM, "remove": [ROMEO] }));
+    let people = &api.call("room.show", json!({ "room": ROOM }))["people"];
+    assert_eq!(*people, json!([{ "jid": JULIET, "affiliation": "owner" }]));
+    api.stop();
+}
+
+#[test]
+fn repeated_list_of_members_lifts_no_ban() {
+    let api = ApiFixture::start(&[]);
+    api.server.ensure_account(JULIET);
+    let list = json!({ "room": ROOM, "members": [JULIET] });
+    let affiliate = |rank| api.call("room.affiliate", json!({ "room": ROOM, "person": JULIET, "affiliation": rank }));
+    api.call("room.set", list.clone());
+    affiliate("outcast");
+    // Generated clients send the default that 0.5.0 has described.
+    for repetition in [list.clone(), json!({ "room": ROOM, "members": [JULIET], "keep_bans": false })] {
+        assert_eq!(api.call("room.set", repetition)["members"][0]["affiliation"], "outcast");
+    }
+    affiliate("none");
+    assert_eq!(api.call("room.set", list)["members"][0]["affiliation"], "member");
     api.stop();
 }
 
@@ -205,7 +244,6 @@ fn ad_hoc_command_takes_a_person_in_each_line() {
             "members",
             "remove",
             "remove_others",
-            "keep_bans",
             "if_user_created",
             "notice"
         ]
