@@ -254,6 +254,7 @@ impl Operation for MoveAll {
         for (from, to) in remaining {
             let step = async {
                 report.changed += context.group_head(from).await?.listed_size();
+                context.hide_room_history(to, &context.group_head(to).await?).await?;
                 plan_moves(context, domain, &[(from, to)], &invitations).await?.apply(context).await?;
                 invitations.move_to(context, from, to).await
             };

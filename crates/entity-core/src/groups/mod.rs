@@ -13,7 +13,7 @@ mod records;
 
 pub use change::{GroupChange, GroupChangeOutcome, GroupEdit, GroupFlags, NewGroupMember};
 pub use entity::GroupService;
-pub use moves::{MoveStep, move_order};
+pub use moves::{MoveStep, is_turnover, move_order};
 pub use records::{
     ACCOUNT_RECORD, GROUP_RECORDS, GroupImport, GroupMemberRecord, GroupMemberState, GroupRecord,
     ROOM_RECORD, RoomClaim, StoredGroup, account_created_at, account_query, is_room_free, restricting_groups,

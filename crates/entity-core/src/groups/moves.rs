@@ -1,4 +1,4 @@
-//! The order of the edits that move people between groups.
+//! The rules for moves of people between groups.
 
 /// One of the two edits of a group in a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,4 +23,10 @@ pub fn move_order<G: Copy>(
     }
     steps.extend(fitting.into_iter().map(|group| (MoveStep::Leave, group)));
     steps
+}
+
+/// True if a change passes a group on to other people, as when a class moves up: fewer of its active members stay than leave
+/// it, or than move in from other groups. The newcomers must not read what the others have written in its room.
+pub fn is_turnover(staying: usize, leaving: usize, moving_in: usize) -> bool {
+    staying < leaving.max(moving_in)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entity_core::groups::{GroupEdit, GroupRecord, NewGroupMember};
+use stentor_entity_core::groups::{GroupEdit, GroupRecord, NewGroupMember, is_turnover};
 use stentor_xmpp::BareJid;
 
 use super::{check_name, source_conflict_error};
@@ -155,6 +155,13 @@ impl JobContext {
             }
             members.push(NewGroupMember { name: name.cloned(), ..member });
         }
+        let is_active =
+            |member: &&NewGroupMember| stored.member(&member.local).is_some_and(|own| own.state.is_active());
+        let staying = members.iter().filter(is_active).count();
+        let joining = members.iter().filter(|member| stored.member(&member.local).is_none()).count();
+        // A directory does not say who moves. Newcomers count as far as they take the places of dormant members.
+        let moving_in = joining.min(head.size.saturating_sub(head.active_size()));
+        let is_passed_on = is_turnover(staying, head.active_size().saturating_sub(staying), moving_in);
         let dormant =
             group.disabled.iter().filter_map(|local| Some(stored.member(local)?.to_new_member(local)));
         members.extend(dormant);
@@ -168,6 +175,9 @@ impl JobContext {
             return Ok((false, refusal));
         }
         if !is_dry_run {
+            if is_passed_on {
+                self.hide_room_history(&address, head).await?;
+            }
             let edit = GroupEdit::Put { name, has_room, members, is_new: false, imported: None, entry };
             self.change_group(&address, true, edit).await?;
         }

@@ -5,6 +5,7 @@ mod directory;
 mod everybody;
 mod flags;
 mod health;
+mod history;
 mod names;
 mod store;
 mod transfer;

@@ -10,6 +10,9 @@ impl GroupMemberPlan {
     /// Changes each group at most twice.
     pub(in crate::operations) async fn apply(&self, context: &AdminContext) -> OperationResult<()> {
         self.check_sizes()?;
+        for group in self.groups.values().filter(|group| group.is_passed_on()) {
+            context.hide_room_history(&group.address, &group.stored.head).await?;
+        }
         let is_crowded = |group: &&PlannedGroup| group.stored.head.size + group.joining.len() > MEMBERS_MAX;
         for (step, group) in move_order(self.groups.values(), is_crowded) {
             match step {

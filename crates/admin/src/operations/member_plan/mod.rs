@@ -9,7 +9,7 @@ mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stentor_entity_core::groups::{GroupMemberState, NewGroupMember, StoredGroup};
+use stentor_entity_core::groups::{GroupMemberState, NewGroupMember, StoredGroup, is_turnover};
 use stentor_xmpp::BareJid;
 
 use super::group_names::group_address;
@@ -91,6 +91,8 @@ struct PlannedGroup {
     staying: BTreeMap<String, GroupMemberState>,
     /// True if somebody joins it, is invited to it, or is no longer dormant.
     is_growing: bool,
+    /// The number of people who join it, or are invited to it, in place of another group.
+    moving_in: usize,
 }
 
 impl PlannedGroup {
@@ -100,6 +102,17 @@ impl PlannedGroup {
             !self.leaving.contains(*username) && !self.staying.contains_key(*username)
         });
         untouched.map(|(_, member)| member.state).chain(self.staying.values().copied())
+    }
+
+    /// True if the plan passes the group on to other people.
+    fn is_passed_on(&self) -> bool {
+        let active = self.stored.members().filter(|(_, member)| member.state.is_active());
+        let stays = |username: &String| {
+            !self.leaving.contains(username)
+                && self.staying.get(username).is_none_or(GroupMemberState::is_active)
+        };
+        let staying = active.filter(|(username, _)| stays(username)).count();
+        is_turnover(staying, self.stored.head.active_size().saturating_sub(staying), self.moving_in)
     }
 
     fn add_change(&mut self, id: &str, index: usize, change: &PlannedGroupChange) {
@@ -116,6 +129,9 @@ impl PlannedGroup {
         let is_invited = matches!(change.person, PlannedPerson::Invited(_));
         if !is_invited && (is_new || member.is_none()) {
             self.joining.push(index);
+        }
+        if is_new && member.is_none() && !change.before.is_subset(&change.after) {
+            self.moving_in += 1;
         }
         self.is_growing |=
             is_new || state.is_active() && member.is_some_and(|member| !member.state.is_active());
@@ -141,6 +157,7 @@ impl GroupMemberPlan {
                 leaving: BTreeSet::new(),
                 staying: BTreeMap::new(),
                 is_growing: false,
+                moving_in: 0,
             };
             groups.insert(id.clone(), group);
         }
