@@ -90,6 +90,7 @@ def groups() -> list[Step]:
         call("group.move", from_=CLUB, to=TEAM, members=[EVE]),
         call("group.remove", group=TEAM, members=[EVE]),
         call("user.set-groups", jid=EVE, groups=[CLUB]),
+        call("user.unrestrict", accounts=[EVE]),
         call("group.move-all", from_=[CLUB], to=[TEAM], force=True),
         call("group.delete", group=CLUB, force=True),
     ]

@@ -117,6 +117,7 @@ def groups(tour: Tour) -> None:
     step("group.move", from_=second, to=first, members=[PARIS])
     step("group.remove", group=first, members=[PARIS])
     step("user.set-groups", jid=PARIS, groups=[second])
+    step("user.unrestrict", accounts=[PARIS])
     step("group.move-all", from_=[first], to=[second], force=True)
     for group in [first, second]:
         step(f"group.delete, {group}", group=group, force=True)

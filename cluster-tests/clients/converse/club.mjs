@@ -77,7 +77,7 @@ async function newSeason(page, step) {
   await shows(page, first, "Zoe Vogel");
   assert.ok(await isVisible(page, first), "the mistake is not on the first screen");
   await page.click(`${first} a`);
-  await shows(page, "tr:target", "The restriction ends");
+  await shows(page, "tr:target", "The restriction stays");
   await shows(page, "tr:target", at("zoe"));
   assert.ok(await isVisible(page, "tr:target"));
   step("among 27 expected leavers, the one mistake is on the first screen, and leads to its row");
@@ -110,6 +110,7 @@ async function story(step) {
   const tom = await suspendAndPause(page, step);
   await newSeason(page, step);
 
+  await operate("user", "unrestrict", ...PLAYERS.map((player) => at(player.split(",")[0])));
   await preview(page, lastSeason);
   await shows(page, "#consequences", "27 in U16");
   await press(page, "Apply the changes");

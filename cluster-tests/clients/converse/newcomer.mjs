@@ -90,6 +90,7 @@ async function story(step) {
   const notice = await imported.waitForSelector(`converse-muc[jid="${lobby}"] converse-muc-disconnected .alert`);
   assert.equal(await notice.evaluate((element) => element.textContent.trim()), "You are no longer in this groupchat.");
   await operate("group", "delete", `pupils@${domain}`, "--yes");
+  await operate("user", "unrestrict", dora);
   await imported.reload();
   await enter(imported, lobby);
   await say(imported, "Back");

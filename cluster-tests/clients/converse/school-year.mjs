@@ -271,9 +271,10 @@ async function moveClassesUp() {
   await admin.$$eval(".moves label", (labels, top) => {
     for (const label of labels.filter((one) => top.includes(one.querySelector("bdi").textContent))) label.control.value = "Leavers";
   }, school.topClasses);
-  await send("move-stopped", "Move everybody", ".notice.bad", `the restriction ends for ${school.leavers} accounts`);
   await tick(admin, "Stop on warning");
-  await send("moved", "Move everybody", ".notice.warn", `The restriction ends for ${school.leavers} accounts`);
+  await send("move-stopped", "Move everybody", ".notice.bad", `the restriction stays for ${school.leavers} accounts`);
+  await tick(admin, "Stop on warning");
+  await send("moved", "Move everybody", ".notice.warn", `The restriction stays for ${school.leavers} accounts`);
   await shows(admin, "main", `Moved ${school.pupils} accounts`);
 
   const anna = chats.get(ANNA);
@@ -285,18 +286,7 @@ async function moveClassesUp() {
   await isRefused(ANNA, CEM, "And in the new year?");
 }
 
-// The administrator heeds the warning of the move.
-async function restrictLeavers() {
-  await press(admin, "Groups");
-  await admin.type("input[type=search]", "Leavers");
-  await lacks(admin, "#results", "Class");
-  await press(admin, "Leavers");
-  await press(admin, "Restrict the members");
-  await send("leavers-restricted", "Restrict the members", ".facts", "Yes: the members reach only");
-}
-
 async function removeLeavers() {
-  await restrictLeavers();
   await press(admin, "Accounts");
   await Promise.all([admin.waitForNavigation(), choose("[aria-label=Group]", "Leavers")]);
   await tick(admin, "Select all members of the group");

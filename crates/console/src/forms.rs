@@ -27,12 +27,8 @@ use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
 use crate::wording::error_text;
 use crate::{custom_output, generic_output, group_moves, selection, subjects, titles};
 
-/// The field by which an operation changes nothing if it has a warning. A form starts with it ticked, so people read the
-/// warning before the change.
-pub(crate) const STOP_FIELD: &str = "stop_on_warning";
-
 /// The fields with which a form starts ticked, because they refuse what a person may not have noticed.
-const CAUTIOUS_FIELDS: [&str; 2] = [STOP_FIELD, "only_leavers"];
+const CAUTIOUS_FIELDS: [&str; 1] = ["only_leavers"];
 
 /// The response to showing or submitting a form.
 pub(crate) enum FormOutcome {

@@ -52,8 +52,7 @@ pub(crate) const RESTRICT: GroupTask = switch(
     "restricted",
     "Restrict the members",
     "The members reach only the people and rooms of their own groups, from now on. They cannot create rooms, invite \
-     anybody or write to other servers. To keep a teacher in touch with them, put both into another group. \
-     A group of everybody would let them reach everybody.",
+     anybody or write to other servers. To keep a teacher in touch with them, put both into another group.",
 );
 pub(crate) const LIFT_RESTRICTION: GroupTask = switch(
     "no_restricted",
@@ -63,8 +62,7 @@ pub(crate) const LIFT_RESTRICTION: GroupTask = switch(
 pub(crate) const ADD_EVERYBODY: GroupTask = switch(
     "everybody",
     "Add everybody",
-    "All accounts of the domain become members, also those that are created later. Restricted accounts then have a \
-     group in common with everybody, and reach all of them.",
+    "All accounts of the domain become members, also those that are created later. Restricted accounts are left out.",
 );
 pub(crate) const STOP_ADDING: GroupTask = switch(
     "no_everybody",

@@ -10,7 +10,7 @@ use stentor_admin::operations::group_moves::MoveAll;
 use stentor_admin::{ControlError, ControlErrorKind, Operation, OperationEntry, OperationResult};
 
 use crate::custom_output;
-use crate::forms::{self, FormOutcome, STOP_FIELD, safe_return_path};
+use crate::forms::{self, FormOutcome, safe_return_path};
 use crate::humanize::{count, split_at_number};
 use crate::inputs::first_group_entries;
 use crate::layout::{error_page, error_status};
@@ -21,6 +21,8 @@ use crate::wording::error_text;
 
 /// The beginning of a field's name. The address of the row's group follows.
 const FIELD_PREFIX: &str = "to:";
+/// The name of the field by which nobody is moved if there is a warning.
+const STOP_FIELD: &str = "stop_on_warning";
 
 #[derive(Template)]
 #[template(path = "group_moves.html")]
@@ -146,7 +148,7 @@ impl MovableGroups {
             rows: self.entries.iter().map(row).collect(),
             names: self.entries.iter().map(|entry| entry.name.clone()).collect(),
             offers_force: false,
-            stops_on_warning: values.contains(STOP_FIELD) || !values.contains("_proof"),
+            stops_on_warning: values.contains(STOP_FIELD),
             back,
         }
     }

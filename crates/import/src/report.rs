@@ -140,6 +140,7 @@ impl MigrationReport {
         match record {
             TransferRecord::Credentials(_) => "passwords",
             TransferRecord::Disabled { .. } => "disabled accounts",
+            TransferRecord::Restricted => "restrictions",
             TransferRecord::LastLogout { .. } => "last logouts",
             TransferRecord::Contact(_) => "contacts",
             TransferRecord::Request { .. } => "contact requests",

@@ -75,6 +75,7 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
         TransferRecord::Affiliation { node, jid, .. } => (rank::NODES, node, 1, Some(jid.clone())),
         TransferRecord::Subscription { node, jid, .. } => (rank::NODES, node, 2, Some(jid.clone())),
         TransferRecord::Item(item) => (rank::NODES, &item.node, rank::ITEMS, Some(item.id.clone())),
+        TransferRecord::Restricted => (5, "", 1, single),
         TransferRecord::Card(_) => (8, "", 0, single),
         TransferRecord::CardIsReplaced => (rank::CARD_IS_REPLACED, "", 0, single),
         TransferRecord::Message(_) => (rank::MESSAGES, "", 0, None),

@@ -26,6 +26,8 @@ pub enum TransferRecord {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cause: Option<String>,
     },
+    /// The account is restricted, although none of its groups is. Members below format level 8 do not know this record.
+    Restricted,
     /// The end of the account's last session (XEP-0012). Members below format level 3 do not know this record.
     LastLogout {
         /// Its time.

@@ -182,7 +182,7 @@ pub(crate) enum Action {
         account: Person,
         is_on: bool,
     },
-    /// The account joins a restricted group, or leaves it.
+    /// The account joins a restricted group, or leaves it while its restriction is lifted.
     Restrict {
         account: Person,
         class: Class,

@@ -2,21 +2,27 @@
 //! bookmarks.
 
 use crate::user::{
-    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, GroupMemberships, HandlerResponse,
-    HandlerResult, IqRequest, IqTarget, RequestOrigin, and_then, exclusive, query_then, respond_with,
+    AccountFact, AccountListener, AccountView, FilterStage, FilterStep, HandlerResponse, HandlerResult,
+    IqRequest, IqTarget, RequestOrigin, and_then, exclusive, query_then, respond_with,
 };
 use serde::{Deserialize, Serialize};
-use stentor_engine::{InjectedBugs, QueryResult};
+use stentor_engine::{FormatLevel, InjectedBugs, QueryResult, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::profile::{contact_name, contact_name_queries};
-use stentor_entity_core::groups::{self, ACCOUNT_RECORD, account_created_at, account_query};
+use stentor_entity_core::account_model::{GroupMemberships, RestrictionScope};
+use stentor_entity_core::groups::{
+    self, ACCOUNT_RECORD, GroupMemberState, account_created_at, account_query,
+};
 use stentor_entity_core::protocol::accounts::{AddressList, ListAccountGroups};
 use stentor_entity_core::protocol::groups::{
-    GroupAccountCreation, GroupMemberChange, GroupMemberRemoval, GroupMembership, GroupUpdate, GroupUpdateAck,
+    GroupAccountCreation, GroupMemberChange, GroupMemberRemoval, GroupMembership, GroupUpdate,
+    GroupUpdateAck, KeepRestriction,
 };
 use stentor_entity_core::protocol::nodes::SetBookmark;
 use stentor_entity_core::protocol::{InternalElement, json};
 use stentor_entity_core::state::{ListenerRecoverFn, stored};
+use stentor_entity_core::transfer::ImportResult;
+use stentor_transfer::TransferRecord;
 use stentor_xmpp::{Stanza, StanzaKind, is_guest};
 
 /// Groups of one account. A further one does not take it as a member.
@@ -28,6 +34,7 @@ pub(crate) struct AccountGroups {
     v: u8,
     /// The version of the last update.
     version: u64,
+    #[serde(flatten)]
     groups: GroupMemberships,
     /// True if all its groups know its name, or are about to. Those from before format level 6 do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -82,6 +89,26 @@ impl AccountListener for AccountGroups {
         Some(&self.groups)
     }
 
+    fn export(record: &StoredRecord) -> Vec<TransferRecord> {
+        let is_kept = |groups: GroupMemberships| groups.keeps_restriction();
+        if &*record.key == ACCOUNT_RECORD && stored::decode(&record.value).is_some_and(is_kept) {
+            return vec![TransferRecord::Restricted];
+        }
+        Vec::new()
+    }
+
+    fn import(
+        account: &mut AccountGroupsView<'_>,
+        record: &TransferRecord,
+        _: &mut Vec<String>,
+    ) -> Option<ImportResult> {
+        if !matches!(record, TransferRecord::Restricted) {
+            return None;
+        }
+        let allowed = account.hosts().level.require(FormatLevel::NEWEST, "a restriction without a group");
+        Some(allowed.map(|()| account.keep_restriction(true)).map_err(|error| error.to_string()))
+    }
+
     /// An update runs exclusively, since it changes bookmarks.
     fn handle_iq(
         account: &mut AccountGroupsView<'_>,
@@ -89,13 +116,17 @@ impl AccountListener for AccountGroups {
         request: &IqRequest<'_>,
     ) -> Option<HandlerResult> {
         if iq_target == IqTarget::Operator && request.decode::<ListAccountGroups>().is_ok() {
-            let address = |id| format!("{id}@{}", account.jid().domain());
+            let address = |(id, _)| format!("{id}@{}", account.jid().domain());
             return Some(respond_with(&AddressList {
-                addresses: account.groups.keys().map(address).collect(),
+                addresses: account.groups.effective().map(address).collect(),
             }));
         }
         if iq_target != IqTarget::Operator {
             return None;
+        }
+        if let Ok(KeepRestriction { is_kept }) = request.decode() {
+            account.keep_restriction(is_kept);
+            return Some(Ok(HandlerResponse::Empty));
         }
         let update = request.decode().ok()?;
         Some(exclusive(|_: &mut AccountGroupsView<'_>, _| {
@@ -115,9 +146,9 @@ fn check_update(
     if update.version < account.version {
         return Ok(HandlerResponse::Deferred);
     }
-    let before = account.groups.get(&update.id).cloned();
+    let before = account.groups.all().get(&update.id).cloned();
     let next = update.membership.as_ref();
-    let is_full = next.is_some() && before.is_none() && account.groups.len() >= GROUPS_MAX;
+    let is_full = next.is_some() && before.is_none() && account.groups.all().len() >= GROUPS_MAX;
     if is_full {
         let text = format!(
             "An account can be in at most {GROUPS_MAX} groups, so {} has left {}. Remove the account from \
@@ -152,8 +183,8 @@ fn check_update(
 }
 
 /// The parts of a membership that decide what a restricted account reaches.
-fn reach_of(membership: &GroupMembership) -> (bool, Option<&str>) {
-    (membership.is_restricted, membership.room.as_deref())
+fn reach_of(membership: &GroupMembership) -> (bool, bool, Option<&str>) {
+    (membership.is_restricted, membership.is_automatic, membership.room.as_deref())
 }
 
 /// Adds or renames the bookmark of the group's room, if that is due. One that the user has removed does not come back.
@@ -182,6 +213,7 @@ impl AccountGroupsView<'_> {
     fn report_removal(&mut self) {
         let reports = self
             .groups
+            .all()
             .iter()
             .map(|(id, membership)| GroupMemberRemoval { id: id.clone(), created: membership.created });
         let reports: Vec<_> = reports.collect();
@@ -191,11 +223,12 @@ impl AccountGroupsView<'_> {
     /// Makes each group send the account an update. The response to that has the current name and state, so older
     /// ones cannot overtake them.
     fn report_change(&mut self) {
-        let has_groups = self.existing_state().is_some_and(|own| !own.groups.is_empty());
+        let has_groups = self.existing_state().is_some_and(|own| !own.groups.all().is_empty());
         if !has_groups {
             return;
         }
-        let reports: Vec<_> = self.groups.keys().map(|id| GroupMemberChange { id: id.clone() }).collect();
+        let reports: Vec<_> =
+            self.groups.all().keys().map(|id| GroupMemberChange { id: id.clone() }).collect();
         self.post_to_groups(&reports);
         if !std::mem::replace(&mut self.is_name_reported, true) {
             self.store();
@@ -230,9 +263,35 @@ impl AccountGroupsView<'_> {
         let GroupUpdate { id, version, .. } = update;
         let local = self.jid().local().unwrap_or_default().to_owned();
         let key = groups::key(self.jid());
-        let state = self.member_state();
+        let state =
+            if self.groups.is_excluded_from(&id) { GroupMemberState::Excluded } else { self.member_state() };
         let ack = GroupUpdateAck { id, version, local, missing, profile_name, state }.to_command(key.jid());
         self.out.relay(key, ack);
+    }
+
+    /// Sets or lifts the restriction that needs no restricted group.
+    fn keep_restriction(&mut self, is_kept: bool) {
+        if self.groups.keeps_restriction() == is_kept {
+            return;
+        }
+        let scope_before = self.groups.scope();
+        self.v = 1;
+        self.groups.set_kept_restriction(is_kept);
+        self.on_reach_changed(scope_before);
+        self.store();
+    }
+
+    /// Updates the open sessions, and lets the groups of everybody ask whether they count for the account.
+    fn on_reach_changed(&mut self, scope_before: RestrictionScope) {
+        self.apply_restriction(scope_before != RestrictionScope::None);
+        if self.groups.scope() == scope_before {
+            return;
+        }
+        let automatic = self.groups.all().iter().filter(|(_, membership)| membership.is_automatic);
+        let reports: Vec<_> = automatic.map(|(id, _)| GroupMemberChange { id: id.clone() }).collect();
+        if !reports.is_empty() {
+            self.post_to_groups(&reports);
+        }
     }
 
     fn apply(&mut self, update: GroupUpdate, profile_name: Option<String>) {
@@ -242,14 +301,12 @@ impl AccountGroupsView<'_> {
         let missing = if keeps { 0 } else { self.share_contacts(&update) };
         self.v = 1;
         self.version = update.version;
-        self.is_name_reported |= self.groups.is_empty();
-        let was_restricted = self.is_restricted();
-        let before = match &update.membership {
-            Some(membership) => self.groups.insert(update.id.clone(), membership.clone()),
-            None => self.groups.remove(&update.id),
-        };
+        self.is_name_reported |= self.groups.all().is_empty();
+        let scope_before = self.groups.scope();
+        let level = self.hosts().level;
+        let before = self.groups.apply(&update, level);
         if before.as_ref().map(reach_of) != update.membership.as_ref().map(reach_of) {
-            self.apply_restriction(was_restricted);
+            self.on_reach_changed(scope_before);
         }
         self.store();
         if missing > 0 {

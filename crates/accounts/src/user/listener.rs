@@ -10,7 +10,7 @@ use std::any::TypeId;
 use std::collections::BTreeMap;
 use stentor_engine::{Collection, Effects, Now, StoredRecord};
 use stentor_entity_core::Hosts;
-use stentor_entity_core::protocol::groups::GroupMembership;
+use stentor_entity_core::account_model::GroupMemberships;
 use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_entity_core::state::{
     FilterVerdict, ListenerRecoverFn, ListenerStates, matches_record_name, split_timer_token,
@@ -126,9 +126,6 @@ pub(crate) trait AccountListener: Default + Send + 'static {
 
 /// Subscriptions by the addresses of their rooms.
 pub(crate) type RoomSubscriptions = BTreeMap<Box<str>, RoomSubscription>;
-
-/// Memberships by the ids of their groups.
-pub(crate) type GroupMemberships = BTreeMap<String, GroupMembership>;
 
 /// A client that a service can wake.
 pub(crate) struct WakeableClient<'a> {
@@ -326,14 +323,14 @@ impl<'a> AllListeners<'a> {
 
     /// The ids of the account's groups.
     pub(crate) fn groups(self) -> Vec<&'a str> {
-        self.group_memberships().keys().map(String::as_str).collect()
+        self.group_memberships().effective().map(|(id, _)| id.as_str()).collect()
     }
 
     /// The account's groups.
     pub(crate) fn group_memberships(self) -> &'a GroupMemberships {
         let mut found = None;
         each!(L => found = found.or_else(|| self.0.get().and_then(L::group_memberships)));
-        found.unwrap_or(const { &BTreeMap::new() })
+        found.unwrap_or(const { &GroupMemberships::NONE })
     }
 
     /// True if [`Self::subscriptions`] may lack this room. See [`with_subscriptions`](super::with_subscriptions).

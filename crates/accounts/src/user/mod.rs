@@ -63,7 +63,7 @@ pub(crate) use feature::ProtocolFeature;
 pub(crate) use features::FEATURES;
 pub(crate) use iq::{HandlerResponse, HandlerResult, IqRequest, RequestOrigin, require_get, respond_with};
 pub(crate) use listener::{
-    AccountListener, GroupMemberships, RoomSubscriptions, WakeableClient, features as listeners_features,
+    AccountListener, RoomSubscriptions, WakeableClient, features as listeners_features,
 };
 pub(crate) use messages::{is_marker, sender_ids};
 pub(crate) use notifications::ACK_TIMEOUT;

@@ -337,11 +337,6 @@ impl<'a, L: AccountListener> AccountView<'a, L> {
         })
     }
 
-    /// True if one of the account's groups is restricted.
-    pub(crate) fn is_restricted(&self) -> bool {
-        self.user.is_restricted()
-    }
-
     /// Applies a change of the account's groups to its open sessions.
     pub(crate) fn apply_restriction(&mut self, was_restricted: bool) {
         self.user.apply_restriction(self.now, was_restricted, self.out.effects);

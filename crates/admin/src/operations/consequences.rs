@@ -10,7 +10,7 @@ use crate::{ControlError, OperationResult};
 /// One effect of a change, with everybody whom it concerns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Consequence {
-    /// The effect: `restriction-ends`, `restriction-begins`, `ban-ends`, `suspension-ends`, `leaver-returns` or
+    /// The effect: `restriction-stays`, `restriction-begins`, `ban-ends`, `suspension-ends`, `leaver-returns` or
     /// `matched-by-name`. Later versions may add kinds.
     #[schemars(with = "String")]
     pub kind: ConsequenceKind,
@@ -28,8 +28,8 @@ pub enum ConsequenceKind {
     BanEnds,
     /// A suspended account is enabled.
     SuspensionEnds,
-    /// The person leaves their last restricted group.
-    RestrictionEnds,
+    /// The person leaves their last restricted group, and keeps the restriction.
+    RestrictionStays,
     /// Somebody who had no restriction joins a restricted group.
     RestrictionBegins,
     /// A row without a username changes an existing person.
@@ -42,7 +42,7 @@ impl ConsequenceKind {
     /// The words for it beside one person.
     pub fn phrase(self) -> &'static str {
         match self {
-            Self::RestrictionEnds => "the restriction ends",
+            Self::RestrictionStays => "the restriction stays",
             Self::RestrictionBegins => "a restriction begins",
             Self::BanEnds => "the ban ends",
             Self::SuspensionEnds => "the suspension ends",

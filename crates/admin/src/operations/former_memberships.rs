@@ -95,14 +95,15 @@ async fn adopt_deleted_accounts(context: &AdminContext) -> OperationResult<()> {
 }
 
 /// Makes a group refresh each member whose stored state differs from the account's, or whose roster items were deleted
-/// below format level 7.
+/// below format level 7. Below level 8, no account knew that a group has everybody.
 async fn refresh_states(context: &AdminContext, group: &BareJid) -> OperationResult<()> {
     let Some(stored) = existing_group(context, group).await? else { return Ok(()) };
     let accounts = stored.accounts(group.domain());
     let mut outdated = Vec::new();
     for account in context.resolve_members(group, &Vec::from_iter(&accounts)).await?.into_iter().flatten() {
         let lacks_items = !account.state.is_active() && stored.head.keeps_dormant_contacts();
-        if stored.member(&account.local).is_some_and(|member| member.state != account.state || lacks_items) {
+        let is_stale = lacks_items || stored.head.has_everybody;
+        if stored.member(&account.local).is_some_and(|member| member.state != account.state || is_stale) {
             outdated.push(account.local);
         }
     }

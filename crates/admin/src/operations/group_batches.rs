@@ -7,7 +7,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::groups::Change;
-use super::restrictions::everybody_warning;
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
@@ -93,13 +92,7 @@ impl Operation for ChangeMany {
             })?;
             caller.report_progress(format!("{} of {} groups", index + 1, self.groups.len()));
         }
-        let mut warnings = Vec::new();
-        if self.restricted {
-            for domain in self.domains() {
-                warnings.extend(everybody_warning(context, domain).await?);
-            }
-        }
-        Ok(Done { done: true, warnings })
+        Done::OK
     }
 
     fn format_output(&self, done: &Done) -> Vec<String> {

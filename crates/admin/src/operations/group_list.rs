@@ -8,7 +8,6 @@ use stentor_entity_core::groups::{CONTACTS_MAX, GroupMemberRecord, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use super::invited_people::{self, InvitedPerson};
-use super::restrictions::everybody_warning;
 use super::user_list::DisabledEntry;
 use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{DisableCause, DomainInput, GroupJid};
@@ -300,8 +299,9 @@ impl Operation for ShowGroup {
         }
         let entry = GroupEntry::new(context, &self.group, &stored.head);
         let mut warnings = Vec::new();
-        if entry.is_restricted || entry.has_everybody {
-            warnings.extend(everybody_warning(context, self.group.domain()).await?);
+        if stored.head.excluded > 0 {
+            warnings
+                .push(format!("the group leaves out {}", plural(stored.head.excluded, "restricted account")));
         }
         let invited = if self.invited {
             invited_people::in_group(context, caller, &self.group).await?

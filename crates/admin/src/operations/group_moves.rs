@@ -6,6 +6,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use stentor_entity_core::groups::NewGroupMember;
 use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use tokio::sync::Mutex;
@@ -40,7 +41,7 @@ pub struct Move {
     /// The accounts
     #[arg(required = true)]
     pub members: Vec<AccountJid>,
-    /// Change nothing if there is a warning, such as a restriction that ends
+    /// Change nothing if there is a warning, such as a restriction that begins
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_warning: bool,
@@ -110,7 +111,8 @@ impl Operation for Move {
 /// Move whole groups
 ///
 /// All members of each group move to another one, as when every class of a school moves up. Everybody moves
-/// only one step, also disabled, deleted and invited people. The groups keep their names, rooms and settings.
+/// only one step, also disabled, deleted and invited people. The groups keep their names and rooms. In their
+/// new room, people cannot read the earlier messages.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveAll {
@@ -124,7 +126,7 @@ pub struct MoveAll {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// Change nothing if there is a warning, such as a restriction that ends
+    /// Change nothing if there is a warning, such as a restriction that begins
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_warning: bool,
@@ -256,7 +258,7 @@ impl Operation for MoveAll {
                 report.changed += context.group_head(from).await?.listed_size();
                 context.hide_room_history(to, &context.group_head(to).await?).await?;
                 plan_moves(context, domain, &[(from, to)], &invitations).await?.apply(context).await?;
-                invitations.move_to(context, from, to).await
+                invitations.replace_group(context, from, Some(to)).await
             };
             step.await.map_err(|error| {
                 let message =
@@ -286,9 +288,10 @@ async fn plan_moves(
     let mut changes: BTreeMap<String, PlannedGroupChange> = BTreeMap::new();
     for (from, to) in moves {
         let source = context.group(from).await?;
-        let members =
-            source.members().map(|(local, member)| PlannedPerson::Known(member.to_new_member(local)));
-        for person in members {
+        for (local, member) in source.members() {
+            // Nobody has chosen the members of a former group of everybody, and this move does not either.
+            let is_automatic = member.is_automatic;
+            let person = PlannedPerson::Known(NewGroupMember { is_automatic, ..member.to_new_member(local) });
             let change = changes.entry(person.username().to_owned()).or_insert(PlannedGroupChange {
                 person,
                 before: BTreeSet::new(),

@@ -11,7 +11,7 @@ use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupM
 use super::consequences::{check_warnings, warnings_of};
 use super::invited_groups::GroupInvitations;
 use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
-use super::restrictions::{everybody_warning, restricted_groups, wait_for_restriction_of_all};
+use super::restrictions::{kept_restriction_warning, wait_for_restriction_of_all};
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;
@@ -106,7 +106,7 @@ pub struct CreateGroup {
     #[arg(long)]
     #[serde(default)]
     pub restricted: bool,
-    /// Add all accounts of the domain, also those that are created later
+    /// Add all accounts of the domain except restricted ones, also those that are created later
     #[arg(long)]
     #[serde(default)]
     pub everybody: bool,
@@ -163,11 +163,7 @@ impl Operation for CreateGroup {
         if self.restricted {
             wait_for_restriction_of_all(context, &group).await?;
         }
-        let mut warnings = Vec::new();
-        if self.restricted || self.everybody {
-            warnings.extend(everybody_warning(context, group.domain()).await?);
-        }
-        GroupSize::read(context, &group, warnings).await
+        GroupSize::read(context, &group, Vec::new()).await
     }
 
     fn format_output(&self, size: &GroupSize) -> Vec<String> {
@@ -245,7 +241,7 @@ pub struct Remove {
     /// The accounts, which must be members
     #[arg(required = true)]
     pub members: Vec<AccountJid>,
-    /// Change nothing if there is a warning, such as a restriction that ends
+    /// Change nothing if there is a warning, such as a room that loses its last owner
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_warning: bool,
@@ -312,7 +308,7 @@ pub struct Change {
     #[arg(long)]
     #[serde(default)]
     pub no_restricted: bool,
-    /// Add all accounts of the domain, also those that are created later
+    /// Add all accounts of the domain except restricted ones, also those that are created later
     #[arg(long)]
     #[serde(default)]
     pub everybody: bool,
@@ -412,16 +408,11 @@ impl Operation for Change {
     }
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
+        let is_lifting = self.no_restricted && context.group_head(&self.group).await?.is_restricted;
         self.apply(context).await?;
-        let domain = self.group.domain();
         let mut warnings = Vec::new();
-        if self.restricted || self.everybody {
-            warnings.extend(everybody_warning(context, domain).await?);
-        }
-        if self.no_everybody
-            && restricted_groups(context, domain).await?.iter().any(|group| *group != self.group.0)
-        {
-            warnings.push("the members stay, so restricted accounts still reach all of them".to_owned());
+        if is_lifting {
+            warnings.extend(kept_restriction_warning(context, &self.group).await?);
         }
         Ok(Done { done: true, warnings })
     }
@@ -442,7 +433,7 @@ pub struct Delete {
     #[arg(long)]
     #[serde(default)]
     pub force: bool,
-    /// Change nothing if there is a warning, such as a restriction that ends
+    /// Change nothing if there is a warning, such as people who stay restricted
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_warning: bool,
@@ -463,13 +454,17 @@ impl Operation for Delete {
             .members()
             .map(|(local, member)| PlannedGroupChange::leaving(member.to_new_member(local), &self.group))
             .collect();
+        let mut invitations = None;
         if stored.head.is_restricted {
-            let invitations = GroupInvitations::read(context, self.group.domain()).await?;
-            leaving.extend(invitations.planned_changes(context, &[(&self.group, None)]).await?);
+            let read = invitations.insert(GroupInvitations::read(context, self.group.domain()).await?);
+            leaving.extend(read.planned_changes(context, &[(&self.group, None)]).await?);
         }
         let plan = GroupMemberPlan::new(context, self.group.domain(), leaving).await?;
         let warnings = warnings_of(&plan.restriction_changes(context).await?);
         check_warnings(self.stop_on_warning, &warnings)?;
+        if let Some(invitations) = &mut invitations {
+            invitations.replace_group(context, &self.group, None).await?;
+        }
         context.change_group(&self.group, self.force && stored.head.is_directory, GroupEdit::Delete).await?;
         context.set_joined_by_new_accounts(&self.group, false).await?;
         Ok(Done { done: true, warnings })

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationSummary};
-use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord};
+use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord, KEPT_RESTRICTION_REFERENCE};
 use stentor_xmpp::BareJid;
 
 use super::invitation_list::query_invitations;
@@ -31,8 +31,29 @@ pub(super) fn group_reference(id: &str, head: &GroupRecord) -> String {
 
 /// The groups of an invitation, each as its id and its reference. Earlier releases stored only the id.
 pub(super) fn stored_references(invitation: &InvitationSummary) -> impl Iterator<Item = (&str, &str)> {
-    let references = invitation.groups.as_deref().unwrap_or_default().split_whitespace();
+    let all = invitation.groups.as_deref().unwrap_or_default().split_whitespace();
+    let references = all.filter(|reference| *reference != KEPT_RESTRICTION_REFERENCE);
     references.map(|reference| (reference.split('/').next().unwrap_or_default(), reference))
+}
+
+/// True if an invitation keeps the restriction of a former group.
+pub(super) fn keeps_restriction(invitation: &InvitationSummary) -> bool {
+    invitation.groups.as_deref().is_some_and(|groups| groups.starts_with(KEPT_RESTRICTION_REFERENCE))
+}
+
+/// These groups as an invitation stores them. A person who was restricted stays so, also if none of them is.
+pub(super) fn stored_groups(was_restricted: bool, groups: &[(&str, &GroupRecord)]) -> String {
+    let mut references = Vec::new();
+    if was_restricted && !groups.iter().any(|(_, head)| head.is_restricted) {
+        references.push(KEPT_RESTRICTION_REFERENCE.to_owned());
+    }
+    for (id, head) in groups {
+        let reference = group_reference(id, head);
+        if !references.contains(&reference) {
+            references.push(reference);
+        }
+    }
+    references.join(" ")
 }
 
 /// True if an invitation's reference means this group, and not an earlier one with its id.
@@ -143,28 +164,68 @@ impl GroupInvitations {
         Ok(changes)
     }
 
-    /// Replaces one group by another in each invitation.
-    pub(super) async fn move_to(
+    /// Replaces one group in each invitation by another, or by none.
+    pub(super) async fn replace_group(
         &mut self,
         context: &AdminContext,
         from: &BareJid,
-        to: &BareJid,
+        to: Option<&BareJid>,
     ) -> OperationResult<()> {
         let source = context.group_head(from).await?;
-        let target = group_reference(to.local().unwrap_or_default(), &context.group_head(to).await?);
+        let target = match to {
+            Some(to) => Some((to.local().unwrap_or_default(), context.group_head(to).await?)),
+            None => None,
+        };
+        let invited: Vec<InvitationSummary> =
+            self.all.iter().filter(|invitation| is_invited_to(invitation, from, &source)).cloned().collect();
+        let records = InvitedGroupRecords::read(context, &self.host, &invited).await?;
         let mut changed = Vec::new();
         for invitation in self.all.iter_mut().filter(|invitation| is_invited_to(invitation, from, &source)) {
-            let mut references = Vec::new();
-            for (id, reference) in stored_references(invitation) {
-                let reference = if from.local() == Some(id) { &target } else { reference };
-                if !references.contains(&reference) {
-                    references.push(reference);
+            let mut was_restricted = keeps_restriction(invitation);
+            let mut after = Vec::new();
+            for (id, head) in records.existing(invitation) {
+                was_restricted |= head.is_restricted;
+                if from.local() == Some(id) {
+                    after.extend(target.as_ref().map(|(id, head)| (*id, head)));
+                } else {
+                    after.push((id, head));
                 }
             }
-            let groups = references.join(" ");
+            let groups = stored_groups(was_restricted, &after);
             changed.push((invitation.id.clone(), groups.clone()));
             invitation.groups = Some(groups);
         }
+        self.store_groups(context, &changed).await
+    }
+
+    /// Lifts the kept restriction of the invitations for these accounts. Returns the accounts that had one.
+    pub(super) async fn lift_restrictions(
+        &self,
+        context: &AdminContext,
+        accounts: &BTreeSet<BareJid>,
+    ) -> OperationResult<Vec<BareJid>> {
+        let mut lifted = Vec::new();
+        let mut changed = Vec::new();
+        for invitation in self.all.iter().filter(|invitation| keeps_restriction(invitation)) {
+            if let Ok(account) = BareJid::new(Some(&invited_name(invitation)), self.host.domain())
+                && accounts.contains(&account)
+            {
+                let references: Vec<&str> =
+                    stored_references(invitation).map(|(_, reference)| reference).collect();
+                changed.push((invitation.id.clone(), references.join(" ")));
+                lifted.push(account);
+            }
+        }
+        self.store_groups(context, &changed).await?;
+        Ok(lifted)
+    }
+
+    /// Gives the invitations with these ids these groups.
+    async fn store_groups(
+        &self,
+        context: &AdminContext,
+        changed: &[(String, String)],
+    ) -> OperationResult<()> {
         let host = EntityKey::User(self.host.clone());
         for batch in changed.chunks(WALK_PAGE_SIZE) {
             query_invitations(context, &host, AdminCommand::Regroup(BTreeMap::from_iter(batch.to_vec())))

@@ -57,7 +57,7 @@ pub mod push_apps;
 pub mod push_registration;
 pub mod report_details;
 pub mod reports;
-mod restrictions;
+pub mod restrictions;
 pub mod room_declaration;
 pub mod room_defaults;
 pub mod room_list;
@@ -139,6 +139,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<sheet::Export>(),
     OperationEntry::new::<sheet::Import>(),
     OperationEntry::new::<user_groups::SetGroups>(),
+    OperationEntry::new::<restrictions::Unrestrict>(),
     OperationEntry::new::<profiles::List>(),
     OperationEntry::new::<profiles::ShowProfile>(),
     OperationEntry::new::<profiles::Change>(),

@@ -1,46 +1,139 @@
-//! Restricted groups: when their restriction is in force, and when it has no effect.
+//! `stentor user unrestrict`, and the waits until a change of a restriction is in force.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use clap::Args;
 use futures_util::future::try_join_all;
-use stentor_entity_core::groups::GroupRecord;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use stentor_engine::FormatLevel;
+use stentor_entity_core::protocol::groups::KeepRestriction;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
-use super::user_groups::poll_until;
-use crate::limits::{CONCURRENT_ACCOUNT_CHANGES_MAX, RESTRICTION_UPDATE_TIMEOUT};
-use crate::{AdminContext, ControlError, OperationResult};
+use super::group_names::group_address;
+use super::invited_groups::GroupInvitations;
+use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
+use super::user_groups::{existing_group, poll_until};
+use crate::cli::{CliError, CliSession, plural};
+use crate::inputs::AccountJid;
+use crate::limits::{CONCURRENT_ACCOUNT_CHANGES_MAX, RESTRICTION_UPDATE_TIMEOUT, WALK_PAGE_SIZE};
+use crate::{
+    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
+};
 
-/// The addresses of a domain's restricted groups.
-pub(super) async fn restricted_groups(
-    context: &AdminContext,
-    domain: &str,
-) -> OperationResult<BTreeSet<BareJid>> {
-    let mut restricted = BTreeSet::new();
-    for (id, head) in context.groups(domain, None, usize::MAX).await? {
-        if head.is_restricted {
-            restricted.insert(BareJid::new(Some(&id), domain).map_err(ControlError::unexpected)?);
-        }
-    }
-    Ok(restricted)
+/// Lift the restriction of accounts
+///
+/// Whoever leaves their last restricted group stays restricted until you do this. An account that is still in a
+/// restricted group is skipped.
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Unrestrict {
+    /// The accounts, also of people who are only invited
+    #[arg(required = true)]
+    pub accounts: Vec<AccountJid>,
 }
 
-/// The warning for a domain in which a group of everybody lets the members of restricted groups reach everybody.
-pub(super) async fn everybody_warning(
+impl Operation for Unrestrict {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("user.unrestrict", AdminRole::Administer, OperationEffect::Changes)
+            .level(FormatLevel::NEWEST)
+            .long_running()
+            .large_input();
+    type Output = AccountBatchReport;
+
+    fn target(&self) -> OperationTarget {
+        accounts_target(&self.accounts)
+    }
+
+    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
+        let mut batch = AccountBatch::new(caller, self.accounts)?;
+        let invited = &unrestrict_invited(context, &batch.accounts).await?;
+        let lift = |account: AccountJid| async move {
+            if invited.contains(&account.0) { Ok(()) } else { unrestrict(context, account.0).await }
+        };
+        batch.step(lift).await?;
+        batch.finish(Vec::new())
+    }
+
+    fn format_output(&self, report: &AccountBatchReport) -> Vec<String> {
+        report.lines("lifted the restriction of")
+    }
+
+    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
+        cli_session.call_and_print(&self)?.exit_status()
+    }
+}
+
+/// Lifts the restriction of those of these people who have only an invitation, and returns them.
+async fn unrestrict_invited(
     context: &AdminContext,
-    domain: &str,
+    accounts: &[AccountJid],
+) -> OperationResult<BTreeSet<BareJid>> {
+    let mut missing: BTreeMap<&str, BTreeSet<BareJid>> = BTreeMap::new();
+    for batch in accounts.chunks(WALK_PAGE_SIZE) {
+        let found =
+            try_join_all(batch.iter().map(|account| context.administration.group_member(account))).await;
+        for (account, member) in batch.iter().zip(found.map_err(ControlError::unavailable)?) {
+            if member.is_none() && context.require_served(account.domain()).is_ok() {
+                missing.entry(account.domain()).or_default().insert(account.0.clone());
+            }
+        }
+    }
+    let mut lifted = BTreeSet::new();
+    for (domain, accounts) in missing {
+        let invitations = GroupInvitations::read(context, domain).await?;
+        lifted.extend(invitations.lift_restrictions(context, &accounts).await?);
+    }
+    Ok(lifted)
+}
+
+async fn unrestrict(context: &AdminContext, account: BareJid) -> OperationResult<()> {
+    let username = account.local().unwrap_or_default();
+    for id in context.group_memberships(&account).await?.restricting_groups() {
+        let group = group_address(id, account.domain())?;
+        let stored = existing_group(context, &group).await?.unwrap_or_default();
+        if stored.head.is_restricted && stored.member(username).is_some() {
+            return Err(ControlError::refused(format!(
+                "{account} is in the restricted group “{}”; remove the account from it first",
+                stored.head.name
+            )));
+        }
+    }
+    // An account that learns only afterwards that it has left a restricted group would be restricted again.
+    let has_left_all =
+        || async { Ok(context.group_memberships(&account).await?.restricting_groups().next().is_none()) };
+    if !poll_until(RESTRICTION_UPDATE_TIMEOUT, has_left_all).await? {
+        return Err(ControlError::unavailable(format!(
+            "the last change of its groups has not reached {account} yet; try again in a moment"
+        )));
+    }
+    context.send_request(&account, KeepRestriction { is_kept: false }).await
+}
+
+/// The warning for the members of a group who keep the restriction of a former group.
+pub(super) async fn kept_restriction_warning(
+    context: &AdminContext,
+    group: &BareJid,
 ) -> OperationResult<Option<String>> {
-    let groups = context.groups(domain, None, usize::MAX).await?;
-    let (of_everybody, others): (Vec<GroupRecord>, Vec<GroupRecord>) =
-        groups.into_iter().map(|(_, head)| head).partition(|head| head.has_everybody);
-    if of_everybody.is_empty() || !others.iter().any(|head| head.is_restricted) {
+    let mut kept = Vec::new();
+    for batch in context.group(group).await?.accounts(group.domain()).chunks(WALK_PAGE_SIZE) {
+        let memberships =
+            try_join_all(batch.iter().map(|account| context.group_memberships(account))).await?;
+        for (account, groups) in batch.iter().zip(memberships) {
+            if groups.keeps_restriction() {
+                kept.push(account.to_string());
+            }
+        }
+    }
+    if kept.is_empty() {
         return Ok(None);
     }
-    let names: Vec<String> = of_everybody.iter().map(|head| format!("“{}”", head.name)).collect();
     Ok(Some(format!(
-        "restricted accounts reach everybody in {domain}, because they share {} with everybody. To limit them to \
-         their other groups, delete each group of everybody; an announcement still reaches all people",
-        summarize_names(&names)
+        "the restriction of a former group stays for {} ({}). To lift it, use `stentor user unrestrict`",
+        plural(kept.len(), "account"),
+        summarize_names(&kept)
     )))
 }
 
@@ -86,5 +179,5 @@ pub(super) async fn wait_for_restriction_of_all(
 
 async fn is_restricted_by(context: &AdminContext, group: &BareJid, username: &str) -> OperationResult<bool> {
     let account = BareJid::new(Some(username), group.domain()).map_err(ControlError::unexpected)?;
-    Ok(context.restricting_groups(&account).await?.iter().any(|id| group.local() == Some(id)))
+    Ok(context.group_memberships(&account).await?.restricting_groups().any(|id| group.local() == Some(id)))
 }

@@ -114,7 +114,9 @@ impl Set {
     /// Below format level 8, no room knows its creator.
     fn policy(&self, level: FormatLevel) -> UserCreatedPolicy {
         match self.if_user_created {
-            None if level >= FormatLevel::NEWEST && !self.is_only_removal() => UserCreatedPolicy::RefuseUnnamed,
+            None if level >= FormatLevel::NEWEST && !self.is_only_removal() => {
+                UserCreatedPolicy::RefuseUnnamed
+            }
             None | Some(UserRoomAction::Keep) => UserCreatedPolicy::Keep,
             Some(UserRoomAction::Refuse) => UserCreatedPolicy::Refuse,
             Some(UserRoomAction::TakeOver) => UserCreatedPolicy::TakeOver,
@@ -150,7 +152,8 @@ impl Operation for Set {
         let ranked = self.ranked().map(|(person, rank)| format!("{} {}", rank.name(), person.jid));
         parts.extend(audited_people(ranked.chain(self.remove.iter().map(|jid| format!("none {jid}")))));
         parts.extend(self.remove_others.then(|| "remove others".to_owned()));
-        parts.extend((self.if_user_created == Some(UserRoomAction::TakeOver)).then(|| "take over".to_owned()));
+        parts
+            .extend((self.if_user_created == Some(UserRoomAction::TakeOver)).then(|| "take over".to_owned()));
         OperationTarget::room(&self.room).detail(parts.join(", "))
     }
 

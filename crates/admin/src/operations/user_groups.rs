@@ -33,7 +33,7 @@ pub struct SetGroups {
     pub jid: AccountJid,
     /// All groups in which the account is to be
     pub groups: Vec<GroupJid>,
-    /// Change nothing if there is a warning, such as a restriction that ends
+    /// Change nothing if there is a warning, such as a restriction that begins
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_warning: bool,

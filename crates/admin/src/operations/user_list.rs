@@ -359,6 +359,9 @@ pub struct UserDetails {
     /// Set if the account is deleted, and can still be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted: Option<DeletedAccount>,
+    /// True if it keeps the restriction of a former group, which `user.unrestrict` lifts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_restriction: bool,
     /// The SASL mechanisms for which it has credentials, or the kind of its provider.
     pub mechanisms: Vec<String>,
     /// Contacts on its roster.
@@ -425,6 +428,7 @@ impl Operation for ShowAccount {
             jid: jid.to_string(),
             disabled: disabled.map(DisabledEntry::from),
             deleted,
+            keeps_restriction: context.group_memberships(&jid).await?.keeps_restriction(),
             mechanisms,
             contacts,
             offline_messages: waiting,
@@ -444,6 +448,9 @@ impl Operation for ShowAccount {
             let why = disabled.reason.iter().map(|reason| format!(": {reason}")).collect::<String>();
             lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
             lines.extend(disabled.cause.map(|cause| format!("cause:             {cause}")));
+        }
+        if user.keeps_restriction {
+            lines.push("restricted:        by a former group".to_owned());
         }
         if let Some(deleted) = &user.deleted {
             lines.push(format!(

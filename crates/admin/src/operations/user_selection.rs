@@ -140,8 +140,9 @@ pub(super) async fn matching_members(
     }
     let stored = context.group(group).await?;
     let after = after.and_then(BareJid::local).unwrap_or_default();
-    let mut members = stored.accounts(group.domain());
-    members.retain(|member| member.local() > Some(after));
+    let listed = stored.listed_members().filter(|(local, _)| local.as_str() > after);
+    let members: Vec<BareJid> =
+        listed.filter_map(|(local, _)| BareJid::new(Some(local), group.domain()).ok()).collect();
     let mut found = Vec::new();
     for batch in members.chunks(WALK_PAGE_SIZE) {
         found.extend(matching(context, batch, filter).await?);
@@ -216,7 +217,7 @@ impl AccountFilter<'_> {
         let is_match = match GroupMemberState::of_account(disabled.as_ref()) {
             GroupMemberState::Active => !self.is_only_disabled,
             GroupMemberState::Disabled => true,
-            GroupMemberState::Deleted => false,
+            GroupMemberState::Deleted | GroupMemberState::Excluded => false,
         };
         Ok(is_match.then(|| SelectedAccount { jid: account.clone(), disabled }))
     }

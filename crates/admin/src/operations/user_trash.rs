@@ -117,7 +117,10 @@ async fn wait_for_lists(
             let stored = existing_group(context, group).await?.unwrap_or_default();
             let own = accounts.iter().filter(|account| account.domain() == group.domain());
             let mut members = own.filter_map(|account| stored.member(account.local()?));
-            if members.any(|member| (member.state == GroupMemberState::Deleted) != is_deleted) {
+            let is_outdated = |state| {
+                state != GroupMemberState::Excluded && (state == GroupMemberState::Deleted) != is_deleted
+            };
+            if members.any(|member| is_outdated(member.state)) {
                 return Ok(false);
             }
         }

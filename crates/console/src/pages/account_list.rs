@@ -4,7 +4,9 @@ use askama::Template;
 use stentor_admin::operations::group_list::GroupEntry;
 use stentor_admin::operations::user_list::{self, UserEntry};
 use stentor_admin::operations::user_selection::AccountSelection;
-use stentor_admin::operations::{enabling, group_moves, groups, user_batches, user_selection, user_trash};
+use stentor_admin::operations::{
+    enabling, group_moves, groups, restrictions, user_batches, user_selection, user_trash,
+};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::accounts::{link, state};
@@ -195,6 +197,7 @@ fn selection_bar(request: &ConsoleRequest, all_label: &str) -> Option<SelectionB
     let operations = [
         ("Add to a group", &groups::Add::METADATA),
         ("Move to another group", &group_moves::Move::METADATA),
+        ("Lift the restriction", &restrictions::Unrestrict::METADATA),
         ("Disable", &user_batches::DisableMany::METADATA),
         ("Enable", &enabling::EnableMany::METADATA),
         ("Delete", delete),

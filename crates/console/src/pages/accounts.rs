@@ -6,7 +6,7 @@ use stentor_admin::operations::user_list::{self, DisabledEntry, UserDetails};
 use stentor_admin::operations::user_trash::{self, DeletedAccount};
 use stentor_admin::operations::{
     administrators, archives, ban, devices, files, invitations, memberships, nodes, password_reset, profiles,
-    push, sessions, sheet, trace, user_export, users,
+    push, restrictions, sessions, sheet, trace, user_export, users,
 };
 use stentor_admin::operations::{enabling, group_moves, user_groups, user_onboarding};
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
@@ -109,6 +109,9 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
     if let Some(role) = role_cell(request, jid).await {
         facts.push(("Role".to_owned(), role));
     }
+    if user.keeps_restriction {
+        facts.push(("Restricted".to_owned(), TableCell::text("Yes, by a former group")));
+    }
     let count = number(user.contacts);
     let contacts = action("", &contacts::List::METADATA)
         .map_or(TableCell::text(&count), |list| TableCell::link(&count, list.href));
@@ -138,6 +141,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
                 &user_groups::SetGroups::METADATA,
                 &values,
             ));
+            if user.keeps_restriction {
+                let unrestrict = &restrictions::Unrestrict::METADATA;
+                table.pages.extend(request.action("Lift the restriction", unrestrict, &one_account(jid)));
+            }
         }
         page.add(table);
     }

@@ -15,7 +15,7 @@ pub mod status;
 pub use creation::CreationRecord;
 pub use disabled::{DISABLED, DisableCause, DisabledBy, DisabledRecord, PendingDeletion};
 pub use external::{EXTERNAL, ExternalIdentity};
-pub use memberships::known_groups;
+pub use memberships::{GroupMemberships, RestrictionScope};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};
 pub use removed::{

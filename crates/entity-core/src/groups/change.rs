@@ -89,6 +89,9 @@ pub struct NewGroupMember {
     /// Its state until the account reports one, so that a dormant member never appears on a roster.
     #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
     pub state: GroupMemberState,
+    /// See [`super::GroupMemberRecord::is_automatic`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
 }
 
 /// The response to a [`GroupChange`].

@@ -11,7 +11,7 @@ use crate::protocol::groups::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, Now};
+use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -108,6 +108,7 @@ impl PendingUpdates {
 #[derive(Clone, Copy)]
 pub(super) struct UpdateContext<'a> {
     pub now: Now,
+    pub level: FormatLevel,
     pub version: u64,
     pub host: &'a str,
     /// The domain of the host's rooms.
@@ -153,16 +154,20 @@ impl LoadedGroup {
     ) -> Option<GroupUpdate> {
         let head = &self.stored.head;
         let member = self.stored.members.get(local)?;
+        let has_room = head.has_room && member.state != GroupMemberState::Excluded;
         let membership = (!member.has_left).then(|| GroupMembership {
             created: member.created,
             name: head.name.clone(),
-            room: if head.has_room { room.map(BareJid::to_string) } else { None },
+            room: if has_room { room.map(BareJid::to_string) } else { None },
             is_restricted: head.is_restricted,
+            is_automatic: member.is_automatic || head.has_everybody && context.level >= FormatLevel::NEWEST,
         });
         let mut update = GroupUpdate {
             id: self.id.clone(),
             version: context.version,
             membership,
+            // The account may have missed the updates between the lifting and its leaving.
+            is_restriction_lifted: head.lifted != 0 && (!member.has_left || member.changed >= head.lifted),
             is_imported: member.is_imported,
             contacts: Vec::new(),
             named_by_group: Vec::new(),
@@ -208,7 +213,9 @@ impl LoadedGroup {
         }
         self.pending.room_sent_at = Some(context.now.monotonic);
         let head = &self.stored.head;
-        let user = |local: &String| (local.clone(), head.has_room && self.stored.member(local).is_some());
+        let is_in_room =
+            |member: &GroupMemberRecord| head.has_room && member.state != GroupMemberState::Excluded;
+        let user = |local: &String| (local.clone(), self.stored.member(local).is_some_and(is_in_room));
         let batch = self.pending.room_members.iter().take(ROOM_BATCH_SIZE);
         // Some apps have no bookmarks, and learn of the room only by a notice. Imported members know their room.
         let is_announced =

@@ -102,13 +102,14 @@ impl GroupService {
         match task {
             GroupTask::Change(request_id, change) => {
                 let mut outcome = GroupChangeOutcome::NotFound;
+                let level = self.hosts.level;
                 self.modify_group(id, effects, |group, next, effects| {
                     if let Some(refusal) = group.rejection(&change) {
                         outcome = refusal;
                         return false;
                     }
                     let mut draft = group.draft(next);
-                    draft.apply(change);
+                    draft.apply(change, level);
                     let is_changed = draft.finish(effects);
                     outcome = GroupChangeOutcome::Stored(group.stored.head.listed_size());
                     is_changed
@@ -268,8 +269,13 @@ impl GroupService {
     /// Runs after each event. It sends the next updates, and settles the groups that need no more.
     fn advance(&mut self, now: Now, effects: &mut Effects) {
         let host = self.key.jid().domain();
-        let update_context =
-            UpdateContext { now, version: self.version, host, rooms: self.hosts.muc_domain(host) };
+        let update_context = UpdateContext {
+            now,
+            level: self.hosts.level,
+            version: self.version,
+            host,
+            rooms: self.hosts.muc_domain(host),
+        };
         let limit = if self.hosts.is_closed(host) { 0 } else { IN_FLIGHT_MAX };
         let mut in_flight: usize = self.cached.values().map(|group| group.pending.in_flight_count()).sum();
         for group in self.cached.values_mut() {

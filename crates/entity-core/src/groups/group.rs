@@ -1,6 +1,6 @@
 //! One group in memory, and the rules for its changes.
 
-use super::change::{GroupChange, GroupChangeOutcome, GroupEdit, NewGroupMember};
+use super::change::{GroupChange, GroupChangeOutcome, GroupEdit, GroupFlags, NewGroupMember};
 use super::delivery::PendingUpdates;
 use super::records::{
     GROUP_RECORDS, GroupImport, GroupMemberRecord, GroupMemberState, GroupRecord, MEMBERS, StoredGroup,
@@ -8,7 +8,7 @@ use super::records::{
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
-use stentor_engine::Effects;
+use stentor_engine::{Effects, FormatLevel};
 
 #[derive(Debug)]
 pub(super) struct LoadedGroup {
@@ -136,7 +136,7 @@ fn localparts(users: &[NewGroupMember]) -> BTreeSet<&str> {
 
 impl GroupDraft<'_> {
     /// Applies a change that is not [refused](LoadedGroup::rejection).
-    pub(super) fn apply(&mut self, change: GroupChange) {
+    pub(super) fn apply(&mut self, change: GroupChange, level: FormatLevel) {
         let head = &mut self.group.stored.head;
         if let Some(GroupImport::Renewable(known)) = &mut head.imported
             && !matches!(change.edit, GroupEdit::Refresh(_))
@@ -150,6 +150,7 @@ impl GroupDraft<'_> {
                     head.created = Some(self.version);
                     head.room_since = 0;
                     head.is_restricted = false;
+                    head.lifted = 0;
                     head.has_everybody = false;
                 }
                 if !head.exists || is_imported {
@@ -203,7 +204,10 @@ impl GroupDraft<'_> {
                 self.retain_members(&BTreeSet::new());
             }
             GroupEdit::WithFlags(flags, edit) => {
-                self.apply(GroupChange { edit: *edit, ..change });
+                self.apply(GroupChange { edit: *edit, ..change }, level);
+                if level >= FormatLevel::NEWEST {
+                    self.record_ending_flags(flags);
+                }
                 let head = self.head();
                 head.is_restricted = flags.is_restricted.unwrap_or(head.is_restricted);
                 head.has_everybody = flags.has_everybody.unwrap_or(head.has_everybody);
@@ -211,11 +215,30 @@ impl GroupDraft<'_> {
         }
     }
 
+    /// Records what restricted accounts have to know after these flags are set: that their restriction was lifted, and
+    /// that they are members only because the group had everybody.
+    fn record_ending_flags(&mut self, flags: GroupFlags) {
+        let StoredGroup { head, members } = &mut self.group.stored;
+        match flags.is_restricted {
+            Some(true) => head.lifted = 0,
+            Some(false) if head.is_restricted => head.lifted = self.version,
+            _ => {}
+        }
+        if !head.has_everybody || flags.has_everybody != Some(false) {
+            return;
+        }
+        for (local, member) in members.iter_mut().filter(|(_, member)| !member.has_left) {
+            member.is_automatic = true;
+            self.touched.insert(local.clone());
+        }
+    }
+
     fn add_member(&mut self, user: NewGroupMember, is_imported: bool) {
-        let NewGroupMember { local, created, name, state } = user;
+        let NewGroupMember { local, created, name, state, is_automatic } = user;
         let stored = &mut self.group.stored;
         let known = stored.member(&local).filter(|member| member.created == created);
-        if known.is_none_or(|member| member.name != name) {
+        let is_automatic = is_automatic && known.is_none_or(|member| member.is_automatic);
+        if known.is_none_or(|member| member.name != name || member.is_automatic != is_automatic) {
             let profile_name = known.and_then(|member| member.profile_name.clone());
             let state = known.map_or(state, |member| member.state);
             stored.members.insert(
@@ -226,6 +249,7 @@ impl GroupDraft<'_> {
                     name,
                     profile_name,
                     state,
+                    is_automatic,
                     is_imported,
                     ..GroupMemberRecord::default()
                 },
@@ -319,8 +343,10 @@ impl GroupDraft<'_> {
         let count = |state| group.stored.members().filter(|(_, member)| member.state == state).count();
         let [active, disabled, deleted] =
             [GroupMemberState::Active, GroupMemberState::Disabled, GroupMemberState::Deleted].map(count);
+        let excluded = count(GroupMemberState::Excluded);
         let head = &mut group.stored.head;
-        head.size = active + disabled + deleted;
+        head.size = active + disabled + deleted + excluded;
+        head.excluded = excluded;
         head.disabled = disabled;
         head.deleted = deleted;
         if *head == before && touched.is_empty() {
@@ -328,7 +354,9 @@ impl GroupDraft<'_> {
         }
         let is_display_changed = (&head.name, head.has_room) != (&before.name, before.has_room);
         let are_contacts_changed = is_list_changed && (head.has_contacts() || before.has_contacts());
-        let is_membership_changed = is_display_changed || head.is_restricted != before.is_restricted;
+        let is_membership_changed = is_display_changed
+            || head.is_restricted != before.is_restricted
+            || head.has_everybody && !before.has_everybody;
         // A new name in a profile touches no record, and is no concern of dormant members.
         let are_dormant_contacts_changed = !changed_contacts.is_disjoint(&touched)
             && (head.keeps_dormant_contacts() || before.keeps_dormant_contacts());

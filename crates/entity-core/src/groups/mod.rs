@@ -28,6 +28,9 @@ use stentor_xmpp::BareJid;
 pub const CONTACTS_MAX: usize = 500;
 /// The maximum number of members of a group, with the dormant ones. A room cannot have more.
 pub const MEMBERS_MAX: usize = 10_000;
+/// Stands first among the groups of an invitation whose person has lost their last restricted group, and whose account
+/// therefore keeps the restriction. No group has this reference. From format level 8.
+pub const KEPT_RESTRICTION_REFERENCE: &str = "/restricted";
 /// The localpart of the entity. An account with this name is another entity.
 pub const LOCALPART: &str = "+groups";
 

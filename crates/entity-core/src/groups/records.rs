@@ -5,7 +5,7 @@
 
 use super::{CONTACTS_MAX, NewGroupMember};
 use crate::account_model::collection::{ACCOUNT, STATE};
-use crate::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord};
+use crate::account_model::{CREDENTIALS, CreationRecord, DISABLED, DisabledRecord, GroupMemberships};
 use crate::room_model::collection::ROOM;
 use crate::stored::{self, ROWS_MAX};
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,12 @@ pub struct GroupRecord {
     /// The number of members that are [`GroupMemberState::Deleted`].
     #[serde(default, skip_serializing_if = "stored::is_zero")]
     pub(super) deleted: usize,
+    /// The number of members that are [`GroupMemberState::Excluded`].
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
+    pub excluded: usize,
+    /// The version that has lifted its restriction. Zero if it is restricted, or never was. From format level 8.
+    #[serde(default, skip_serializing_if = "stored::is_zero")]
+    pub(super) lifted: u64,
     /// The import that has made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub imported: Option<GroupImport>,
@@ -95,9 +101,9 @@ impl GroupRecord {
         self.exists || entry.is_some() && self.entry.as_deref() == entry
     }
 
-    /// The number of members that are not deleted.
+    /// The number of members that are neither deleted nor excluded.
     pub fn listed_size(&self) -> usize {
-        self.size.saturating_sub(self.deleted)
+        self.size.saturating_sub(self.deleted + self.excluded)
     }
 
     /// The number of members that are not dormant.
@@ -125,8 +131,8 @@ impl GroupRecord {
 
 /// The state of a membership, which follows that of the account. Records from before format level 6 are all active.
 ///
-/// A member that is not active is *dormant*. No client sees it as a contact. It keeps its restriction and its
-/// affiliation in the room, and moves with its group.
+/// A member that is not active is *dormant*. No client sees it as a contact. It keeps its restriction, and moves with
+/// its group. Unless it is excluded, it also keeps its affiliation in the room.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroupMemberState {
@@ -137,6 +143,9 @@ pub enum GroupMemberState {
     Disabled,
     /// The account is deleted, and can still be restored. Lists leave it out.
     Deleted,
+    /// The account is restricted, and [the group does not count for it](GroupMemberships::is_excluded_from). Lists and the
+    /// room leave it out. From format level 8.
+    Excluded,
 }
 
 impl GroupMemberState {
@@ -171,6 +180,9 @@ pub struct GroupMemberRecord {
     /// The state that the account has last reported.
     #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
     pub state: GroupMemberState,
+    /// True if it has stayed from a time when the group had everybody, and nobody has added it since. From format level 8.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_automatic: bool,
     /// The number of other members for whom its roster had no room.
     #[serde(default)]
     pub missing: usize,
@@ -193,6 +205,7 @@ impl GroupMemberRecord {
             created: self.created,
             name: self.name.clone(),
             state: self.state,
+            is_automatic: false,
         }
     }
 }
@@ -248,9 +261,11 @@ impl StoredGroup {
         self.members().filter_map(|(local, _)| BareJid::new(Some(local), domain).ok()).collect()
     }
 
-    /// The members that are not deleted, by localpart.
+    /// The members that are neither deleted nor excluded, by localpart.
     pub fn listed_members(&self) -> impl Iterator<Item = (&String, &GroupMemberRecord)> {
-        self.members().filter(|(_, member)| member.state != GroupMemberState::Deleted)
+        self.members().filter(|(_, member)| {
+            !matches!(member.state, GroupMemberState::Deleted | GroupMemberState::Excluded)
+        })
     }
 
     /// The member with this localpart, in any state.
@@ -328,17 +343,21 @@ impl NewGroupMember {
         let [account @ .., QueryResult::Record(disabled)] = query_result else { return None };
         let disabled = disabled.as_ref().map(|record| DisabledRecord::recover(&record.value));
         let state = GroupMemberState::of_account(disabled.as_ref());
-        Some(Self { local: local.to_owned(), created: account_created_at(account)?, name: None, state })
+        Some(Self {
+            local: local.to_owned(),
+            created: account_created_at(account)?,
+            state,
+            ..Self::default()
+        })
     }
 }
 
-/// The store queries about an account, for [`restricting_groups`].
+/// The store queries about an account, for [`GroupMemberships::from_rows`] and [`restricting_groups`].
 pub fn restriction_query() -> Vec<StoreQuery> {
     vec![StoreQuery::Record { collection: STATE, key: ACCOUNT_RECORD.into() }]
 }
 
 /// The ids of the restricted groups of which the account knows that it is a member.
 pub fn restricting_groups(query_result: &[QueryResult]) -> Vec<String> {
-    let groups = crate::account_model::known_groups(query_result);
-    groups.into_iter().filter(|(_, group)| group.is_restricted).map(|(id, _)| id).collect()
+    GroupMemberships::from_rows(query_result).restricting_groups().cloned().collect()
 }

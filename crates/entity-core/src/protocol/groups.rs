@@ -7,6 +7,7 @@ as_json! { "urn:stentor:groups:1";
     GroupChange = "change" -> GroupChangeOutcome, GroupChangeOutcome = "verdict", GroupUpdate = "update", GroupUpdateAck = "updated",
     GroupRoomUpdate = "room-update", GroupRoomUpdateAck = "room-updated", GroupMemberRemoval = "removed", GroupRoomLoss = "room-loss",
     GroupAccountCreation = "created", GroupMemberChange = "member-change",
+    KeepRestriction = "keep-restriction" -> (),
 }
 
 /// Notifies an account of what a group gives it.
@@ -18,6 +19,9 @@ pub struct GroupUpdate {
     pub version: u64,
     /// `None` if the account has left.
     pub membership: Option<GroupMembership>,
+    /// True if the group's restriction was lifted while the account was a member. From format level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restriction_lifted: bool,
     /// True if an import has added the account.
     pub is_imported: bool,
     /// The localparts and names of the members that belong on its roster.
@@ -47,6 +51,9 @@ pub struct GroupMembership {
     /// See [`crate::groups::GroupRecord::is_restricted`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restricted: bool,
+    /// True if the account is a member only because the group has, or has had, everybody. From format level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
 }
 
 /// An account has stored an [`GroupUpdate`].
@@ -63,7 +70,7 @@ pub struct GroupUpdateAck {
     /// The account's [name on rosters](crate::account_model::profile::contact_name).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile_name: Option<String>,
-    /// Whether the account is disabled or deleted.
+    /// Whether the account is disabled, deleted or excluded.
     #[serde(default, skip_serializing_if = "GroupMemberState::is_active")]
     pub state: GroupMemberState,
 }
@@ -140,4 +147,11 @@ pub struct GroupMemberRemoval {
     pub id: String,
     /// When the account was created, as in its [`GroupMembership`].
     pub created: u64,
+}
+
+/// Gives an account a restriction that needs no restricted group, or lifts it. From format level 8.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct KeepRestriction {
+    /// False lifts it.
+    pub is_kept: bool,
 }

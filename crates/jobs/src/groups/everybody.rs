@@ -1,8 +1,11 @@
 //! Fills a group of everybody. The host's rules name the group, so each new account asks to join it, by a message that is
 //! stored with the account. Only then are the existing accounts listed, so none is missed.
 
+use futures_util::future::try_join_all;
+use stentor_engine::FormatLevel;
 use stentor_entity_core::HostRules;
-use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX};
+use stentor_entity_core::account_model::RestrictionScope;
+use stentor_entity_core::groups::{GroupEdit, GroupMemberState, MEMBERS_MAX, NewGroupMember};
 use stentor_xmpp::{BareJid, is_guest};
 
 use super::store::too_large;
@@ -43,10 +46,32 @@ impl JobContext {
         let missing: Vec<&BareJid> = accounts.iter().filter(is_missing).collect();
         let mut size = stored.head.listed_size();
         for batch in missing.chunks(GROUP_ADDITION_BATCH_SIZE) {
-            let members = self.resolve_members(group, batch).await?.into_iter().flatten().collect();
+            let members = self.automatic_members(group, batch).await?;
             size = self.change_group(group, false, GroupEdit::Add(members)).await?;
         }
         Ok(size)
+    }
+
+    /// These accounts as members of a group of everybody. A restricted one begins as excluded, so that it is neither on a
+    /// roster nor in the room until it has reported that state itself.
+    async fn automatic_members(
+        &self,
+        group: &BareJid,
+        accounts: &[&BareJid],
+    ) -> ControlResult<Vec<NewGroupMember>> {
+        let can_exclude = self.administration.level() >= FormatLevel::NEWEST;
+        let resolved = self.resolve_members(group, accounts).await?;
+        let memberships =
+            try_join_all(accounts.iter().map(|account| self.group_memberships(account))).await?;
+        let mut members = Vec::new();
+        for (member, groups) in resolved.into_iter().zip(memberships) {
+            let Some(mut member) = member else { continue };
+            if can_exclude && groups.scope() == RestrictionScope::NamedGroups {
+                member.state = GroupMemberState::Excluded;
+            }
+            members.push(member);
+        }
+        Ok(members)
     }
 
     /// Sets whether new accounts ask to join a group.

@@ -35,7 +35,7 @@ fn stray_child_stands_out_among_the_expected_leavers() {
         "{warning}"
     );
     assert!(report["warnings"].as_array().unwrap().contains(&json!(warning)));
-    assert_eq!(consequences_of(&report, "moved", "zoe"), json!(["restriction-ends"]));
+    assert_eq!(consequences_of(&report, "moved", "zoe"), json!(["restriction-stays"]));
 
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
     let page = admin.submit(&admin.open("spreadsheet"), &format!("file={}", encoded(&mistaken)));
@@ -44,9 +44,12 @@ fn stray_child_stands_out_among_the_expected_leavers() {
     assert!(first.contains("1 in U10") && first.contains("Zoe Vogel"), "{first}");
     let anchor = between(first, "href=\"#", "\"").unwrap();
     let row = between(&page, &format!("<tr id=\"{anchor}\">"), "</tr>").unwrap();
-    assert!(row.contains("zoe@example.org") && row.contains("The restriction ends"), "{row}");
+    assert!(row.contains("zoe@example.org") && row.contains("The restriction stays"), "{row}");
 
     apply(server, &mistaken, &[]);
+    wait_for("she keeps the restriction", || run(server, "user show zoe@")["keeps_restriction"] == true);
+    assert_eq!(consequences_of(&import(server, &before, &[]), "moved", "zoe"), Value::Null);
+    run(server, "user unrestrict zoe@");
     wait_for("the way back restricts her again", || {
         consequences_of(&import(server, &before, &[]), "moved", "zoe") == json!(["restriction-begins"])
     });
@@ -74,7 +77,7 @@ fn each_way_to_add_a_coach_to_a_restricted_team_warns() {
 
     run(&server, "group add u12@ newcomer@ --stop-on-warning");
     assert!(run(&server, "group add u12@ tom@")["warnings"].to_string().contains(expected));
-    assert!(run(&server, "group remove u12@ tom@")["warnings"].to_string().contains("the restriction ends"));
+    assert!(run(&server, "group remove u12@ tom@")["warnings"].to_string().contains("the restriction stays"));
     stop(server);
 }
 

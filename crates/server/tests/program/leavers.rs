@@ -66,7 +66,7 @@ fn each_change_of_members_treats_active_disabled_and_deleted_people_alike() {
         let warnings = json!(results).to_string();
         for username in ["ann", "dan", "del"] {
             let is_warned =
-                warnings.contains("restriction ends") && warnings.contains(&format!("{username}@"));
+                warnings.contains("restriction stays") && warnings.contains(&format!("{username}@"));
             assert_eq!(is_warned, !expected.contains(&"old"), "{command}: {warnings}");
         }
         assert!(groups_of(&server, "del").is_empty(), "{command}");
@@ -104,7 +104,7 @@ fn warnings_stop_a_change_until_somebody_has_read_them() {
         assert_fails(
             server,
             &complete(&format!("{command} --stop-on-warning")),
-            "the restriction ends for 1 account",
+            "the restriction stays for 1 account",
         );
         assert_eq!(groups_of(server, "ann"), ["5a"], "{command}");
     }
@@ -112,9 +112,9 @@ fn warnings_stop_a_change_until_somebody_has_read_them() {
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
     let form = admin.follow(&admin.open("groups?show=5a@example.org"), "Remove");
     let checkbox = form.split('<').rfind(|element| element.contains("name=\"stop_on_warning\"")).unwrap();
-    assert!(checkbox.contains(" checked"), "{checkbox}");
+    assert!(!checkbox.contains(" checked"), "{checkbox}");
     let refusal = admin.refusal(&form, "stop_on_warning=true");
-    assert!(refusal.contains("restriction ends") && refusal.contains("loses its last owner"), "{refusal}");
+    assert!(refusal.contains("restriction stays") && refusal.contains("loses its last owner"), "{refusal}");
     assert!(admin.open("accounts?show=ann@example.org").contains("5a@example.org, restricted"));
     admin.submit(&form, "");
     assert!(members(&console, "5a@example.org").is_empty());
@@ -159,6 +159,7 @@ fn ways_back_warn_about_a_ban_a_mix_up_and_a_reversed_move() {
     run(&server, "group create juniors@ ann@ --restricted");
     run(&server, "group create seniors@ coach@");
     run(&server, "group move-all --from juniors@ --to seniors@");
+    run(&server, "user unrestrict ann@");
     let back = complete("group move-all --from seniors@ --to juniors@ --stop-on-warning");
     wait_for("both would be restricted", || {
         let stderr = server.command(&Vec::from_iter(back.split(' '))).stderr;

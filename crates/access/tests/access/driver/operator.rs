@@ -79,7 +79,7 @@ impl Driver {
         let put =
             GroupEdit::Put { name, has_room: false, members, is_new: false, imported: None, entry: None };
         let edit = GroupEdit::WithFlags(
-            GroupFlags { is_restricted: Some(true), ..GroupFlags::default() },
+            GroupFlags { is_restricted: Some(is_on), ..GroupFlags::default() },
             Box::new(put),
         );
         let id = format!("{class:?}-{}", person.name()).to_lowercase();

@@ -71,7 +71,7 @@ fn unseen_property(room: &str) -> String {
 
 impl PepView<'_> {
     pub(super) fn default_nickname(&self) -> DefaultNickname {
-        let memberships = self.all_listeners().group_memberships().values();
+        let memberships = self.all_listeners().group_memberships().all().values();
         let mut rooms: BTreeSet<String> = memberships.filter_map(|group| group.room.clone()).collect();
         // Clients are notified of a new bookmark before its membership is stored.
         for (name, _) in self.clients().iter().flat_map(|client| client.properties.iter()) {

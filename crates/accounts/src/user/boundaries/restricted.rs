@@ -1,4 +1,4 @@
-//! The rules for an account in a restricted group: the addresses that stay open to it, and the actions that it loses.
+//! The rules for a restricted account: the addresses that stay open to it, and the actions that it loses.
 
 use crate::user::account::INVITE;
 use crate::user::feature::StanzaDirection;
@@ -9,9 +9,9 @@ use stentor_entity_core::stanza::notification_filter::is_mediated_invitation;
 use stentor_xmpp::{BareJid, IqType, Jid, Stanza, StanzaCondition, StanzaError, StanzaKind, ns};
 
 impl User {
-    /// True if one of the account's groups is restricted.
+    /// True if the account reaches only the people and rooms of its groups.
     pub(in crate::user) fn is_restricted(&self) -> bool {
-        self.all_listeners().group_memberships().values().any(|group| group.is_restricted)
+        self.all_listeners().group_memberships().is_restricted()
     }
 
     /// True for the rooms of the account's groups, and for the services that are no way to other people: those of its
@@ -84,10 +84,15 @@ impl User {
         self.emit(now, AccountFact::RestrictionChanged, effects);
     }
 
+    /// True if a group that counts for the account has put this contact on the roster.
+    pub(super) fn is_shared_contact(&self, contact: &BareJid) -> bool {
+        let groups = self.all_listeners().group_memberships();
+        self.roster.shares(contact).iter().any(|share| !groups.is_excluded_from(&share.id))
+    }
+
     /// True if no group has put this contact on the roster, and no seal hides it in any case.
     fn is_own_contact(&self, contact: &BareJid) -> bool {
-        self.roster.shares(contact).is_empty()
-            && !self.hosts.are_sealed_apart(self.jid.domain(), contact.domain())
+        !self.is_shared_contact(contact) && !self.hosts.are_sealed_apart(self.jid.domain(), contact.domain())
     }
 
     fn is_own_contact_in_domain(&self, contact: &BareJid) -> bool {

@@ -17,7 +17,7 @@ impl User {
     /// of the event, so it covers each way to send, and the groups are never stored with a message.
     pub(in crate::user) fn add_sender_groups(&self, effects: &mut Effects) {
         let groups = self.all_listeners().group_memberships();
-        if groups.is_empty() {
+        if groups.all().is_empty() && !groups.is_restricted() {
             return;
         }
         let mut element = None;
@@ -25,9 +25,9 @@ impl User {
             let EntityKey::User(to) = to else { continue };
             let is_other_account =
                 to.local().is_some() && to.domain() == self.jid.domain() && *to != self.jid;
-            if is_other_account && self.roster.shares(to).is_empty() {
+            if is_other_account && !self.is_shared_contact(to) {
                 stanza.push(element.get_or_insert_with(|| {
-                    let ids = groups.keys().cloned().collect();
+                    let ids = groups.effective().map(|(id, _)| id.clone()).collect();
                     SenderGroups { is_restricted: self.is_restricted(), ids }.to_element()
                 }));
             }
@@ -70,7 +70,11 @@ impl User {
             return true;
         }
         let own_groups = self.all_listeners().group_memberships();
-        ids.iter().any(|id| own_groups.contains_key(id)) || !self.roster.shares(&from.to_bare()).is_empty()
+        if ids.iter().any(|id| own_groups.get(id).is_some()) {
+            return true;
+        }
+        // A restricted sender knows before the recipient's roster does that a group no longer counts for it.
+        !is_sender_restricted && self.is_shared_contact(&from.to_bare())
     }
 }
 

@@ -1,12 +1,10 @@
-//! Finds the people whose restriction a plan ends or begins.
+//! Finds the people whom a plan restricts, or leaves restricted without a restricted group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
-use stentor_engine::EntityKey;
-use stentor_entity_core::account_model::known_groups;
-use stentor_entity_core::groups::restriction_query;
-use stentor_entity_core::protocol::groups::GroupMembership;
+use stentor_engine::FormatLevel;
+use stentor_entity_core::account_model::GroupMemberships;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
@@ -16,10 +14,7 @@ use crate::limits::WALK_PAGE_SIZE;
 use crate::operations::consequences::{Cohort, Consequence, ConsequenceKind};
 use crate::operations::group_names::group_address;
 use crate::operations::user_groups::existing_group;
-use crate::{AdminContext, OperationResult};
-
-/// The groups of which an account knows, by id.
-type KnownGroups = BTreeMap<String, GroupMembership>;
+use crate::{AdminContext, ControlError, OperationResult};
 
 /// The number of people of each cohort, with the names of its groups and of its first people.
 fn count_by_group(consequence: &Consequence) -> String {
@@ -34,13 +29,14 @@ fn count_by_group(consequence: &Consequence) -> String {
     consequence.cohorts.iter().map(count).collect::<Vec<_>>().join("; ")
 }
 
-fn with_ending_warning(ending: Consequence) -> Consequence {
+fn with_staying_warning(staying: Consequence) -> Consequence {
     let warning = format!(
-        "the restriction ends for {}, because none of their remaining groups is restricted: {}",
-        plural(ending.people().count(), "account"),
-        count_by_group(&ending)
+        "the restriction stays for {}, although none of their remaining groups is restricted: {}. To lift it, use \
+         `stentor user unrestrict`",
+        plural(staying.people().count(), "account"),
+        count_by_group(&staying)
     );
-    Consequence { warning: Some(warning), ..ending }
+    Consequence { warning: Some(warning), ..staying }
 }
 
 fn with_beginning_warning(beginning: Consequence) -> Consequence {
@@ -53,44 +49,64 @@ fn with_beginning_warning(beginning: Consequence) -> Consequence {
 }
 
 impl GroupMemberPlan {
-    /// The restrictions that end, and those that begin.
+    /// The restrictions that stay without a restricted group, and those that begin. Refused if the format level cannot
+    /// store the former.
     pub(in crate::operations) async fn restriction_changes(
         &self,
         context: &AdminContext,
     ) -> OperationResult<Vec<Consequence>> {
-        let ending = Consequence::new(ConsequenceKind::RestrictionEnds, self.freed_people(context).await?);
+        let staying = Consequence::new(
+            ConsequenceKind::RestrictionStays,
+            self.people_losing_restricted_groups(context).await?,
+        );
+        if let Some(staying) = &staying {
+            let what = format!(
+                "keeping the restriction of {} outside of a restricted group",
+                count_by_group(staying)
+            );
+            context
+                .administration
+                .level()
+                .require(FormatLevel::NEWEST, what)
+                .map_err(ControlError::not_configured)?;
+        }
         let beginning =
             Consequence::new(ConsequenceKind::RestrictionBegins, self.restricted_people(context).await?);
-        Ok(ending.map(with_ending_warning).into_iter().chain(beginning.map(with_beginning_warning)).collect())
+        Ok(staying
+            .map(with_staying_warning)
+            .into_iter()
+            .chain(beginning.map(with_beginning_warning))
+            .collect())
     }
 
     /// The people who leave their last restricted groups, each after the names of these.
-    async fn freed_people(&self, context: &AdminContext) -> OperationResult<Vec<(Option<String>, String)>> {
+    async fn people_losing_restricted_groups(
+        &self,
+        context: &AdminContext,
+    ) -> OperationResult<Vec<(Option<String>, String)>> {
         let leaving = self.changes_where(|change| {
             self.has_restricted(&change.before) && !self.has_restricted(&change.after)
         });
         let mut other_groups = BTreeMap::new();
-        let mut freed = Vec::new();
+        let mut losing = Vec::new();
         for (change, known) in leaving.iter().zip(self.known_groups(context, &leaving).await?) {
             let username = change.person.username();
-            let mut stays_restricted = false;
+            let mut has_other = false;
             // The account may not know the latest changes yet, so each of its other groups is asked.
-            for (id, _) in
-                known.into_iter().filter(|(id, group)| group.is_restricted && !change.before.contains(id))
-            {
-                if !other_groups.contains_key(&id) {
-                    let stored = existing_group(context, &group_address(&id, &self.domain)?).await?;
+            for id in known.restricting_groups().filter(|id| !change.before.contains(*id)) {
+                if !other_groups.contains_key(id) {
+                    let stored = existing_group(context, &group_address(id, &self.domain)?).await?;
                     other_groups.insert(id.clone(), stored.unwrap_or_default());
                 }
-                stays_restricted |= other_groups
-                    .get(&id)
+                has_other |= other_groups
+                    .get(id)
                     .is_some_and(|group| group.head.is_restricted && group.member(username).is_some());
             }
-            if !stays_restricted {
-                freed.push(self.labelled(change, &change.before));
+            if !has_other {
+                losing.push(self.labelled(change, &change.before));
             }
         }
-        Ok(freed)
+        Ok(losing)
     }
 
     /// The unrestricted people who join restricted groups, each after the names of these. A person's first group is the usual
@@ -104,8 +120,8 @@ impl GroupMemberPlan {
         });
         let mut restricted = Vec::new();
         for (change, known) in entering.iter().zip(self.known_groups(context, &entering).await?) {
-            let is_newcomer = change.before.is_empty() && known.is_empty();
-            if !is_newcomer && !known.values().any(|group| group.is_restricted) {
+            let is_newcomer = change.before.is_empty() && known.all().is_empty();
+            if !is_newcomer && !known.is_restricted() {
                 restricted.push(self.labelled(change, &change.after));
             }
         }
@@ -137,17 +153,16 @@ impl GroupMemberPlan {
         &self,
         context: &AdminContext,
         changes: &[&PlannedGroupChange],
-    ) -> OperationResult<Vec<KnownGroups>> {
+    ) -> OperationResult<Vec<GroupMemberships>> {
         let mut all = Vec::new();
         for batch in changes.chunks(WALK_PAGE_SIZE) {
             let accounts: Vec<BareJid> = batch
                 .iter()
                 .map(|change| change.person.account(&self.domain))
                 .collect::<OperationResult<_>>()?;
-            let reads = accounts
-                .into_iter()
-                .map(|account| context.read(EntityKey::User(account), restriction_query()));
-            all.extend(try_join_all(reads).await?.iter().map(|results| known_groups(results)));
+            all.extend(
+                try_join_all(accounts.iter().map(|account| context.group_memberships(account))).await?,
+            );
         }
         Ok(all)
     }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use futures_util::future::try_join_all;
-use stentor_engine::EntityKey;
+use stentor_engine::{EntityKey, FormatLevel};
 use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::protocol::groups::KeepRestriction;
 use stentor_entity_core::protocol::invitations::CreateInvitation;
 
-use super::current::{CurrentPeople, PersonState};
+use super::current::{CurrentPeople, CurrentPerson, PersonState};
 use super::plan::SheetPlan;
 use super::rows::ListedPerson;
 use crate::inputs::{AccountJid, DisableCause, GroupJid};
@@ -15,7 +16,7 @@ use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONT
 use crate::operations::enabling::enable_among_many;
 use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
-use crate::operations::invited_groups::group_reference;
+use crate::operations::invited_groups::stored_groups;
 use crate::operations::{account_rows, groups, profiles, users};
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
 
@@ -74,6 +75,11 @@ impl SheetImport<'_> {
                 if !is_created {
                     return Err(ControlError::conflict(format!("somebody has just created {}", person.jid)));
                 }
+                // A restricted group in the row takes the restriction over. Below format level 8, the plan has required one.
+                let can_keep = self.context.administration.level() >= FormatLevel::NEWEST;
+                if can_keep && person.current.is_some_and(CurrentPerson::has_restricted_invitation) {
+                    self.context.send_request(&person.jid, KeepRestriction { is_kept: true }).await?;
+                }
             }
         }
         Ok(())
@@ -127,15 +133,13 @@ impl SheetImport<'_> {
     /// Stores the invitations. A person who has a valid one keeps its link and its end, because it may be printed already.
     async fn invite(&self, invited: &[&ListedPerson<'_>], new_end: u64) -> OperationResult<()> {
         let ids: BTreeSet<&String> = invited.iter().flat_map(|person| &person.groups).collect();
-        let mut references = HashMap::new();
+        let mut heads = HashMap::new();
         for id in ids {
-            let reference = match self.current.groups.get(id) {
-                Some(head) => group_reference(id, head),
-                None => {
-                    group_reference(id, &self.context.group(&self.current.group_address(id)?).await?.head)
-                }
+            let head = match self.current.groups.get(id) {
+                Some(head) => head.clone(),
+                None => self.context.group_head(&self.current.group_address(id)?).await?,
             };
-            references.insert(id, reference);
+            heads.insert(id, head);
         }
         for (index, batch) in invited.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
             self.report_progress("invitations", index, CONCURRENT_SHEET_CHANGES_MAX, invited.len());
@@ -148,14 +152,18 @@ impl SheetImport<'_> {
                     Some(PersonState::Invited { token, ends, .. }) => (token.clone(), *ends, None),
                     Some(PersonState::Account { .. }) | None => (new_token()?, new_end, None),
                 };
-                let groups: Vec<String> =
-                    person.groups.iter().filter_map(|id| references.get(id).cloned()).collect();
+                let groups: Vec<_> =
+                    person.groups.iter().filter_map(|id| Some((id.as_str(), heads.get(id)?))).collect();
+                let groups = stored_groups(
+                    person.current.is_some_and(CurrentPerson::has_restricted_invitation),
+                    &groups,
+                );
                 let invitation = CreateInvitation {
                     token,
                     ends,
                     name: Some(person.username().to_owned()),
                     contact: None,
-                    groups: (!groups.is_empty()).then(|| groups.join(" ")),
+                    groups: (!groups.is_empty()).then_some(groups),
                     skeleton: Some(self.context.administration.invitation_skeleton(&person.jid)),
                     full_name: person.name(),
                     note: None,

@@ -8,12 +8,12 @@ use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::profile::ProfileSummary;
 use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
 use stentor_entity_core::admin_tasks::InvitationSummary;
-use stentor_entity_core::groups::GroupRecord;
+use stentor_entity_core::groups::{GroupMemberState, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use crate::limits::{SHEET_PEOPLE_MAX, TABLE_GROUPS_MAX, WALK_PAGE_SIZE};
 use crate::operations::group_names::{GroupLookup, group_address};
-use crate::operations::invited_groups::{is_reference_to, stored_references};
+use crate::operations::invited_groups::{is_reference_to, keeps_restriction, stored_references};
 use crate::operations::invited_people::open_invitations;
 use crate::operations::user_groups::has_chosen_members;
 use crate::{AdminContext, ControlError, OperationResult};
@@ -48,10 +48,15 @@ pub(super) enum PersonState {
         has_own_nickname: bool,
     },
     /// An import has invited the person.
-    Invited { id: String, token: String, ends: u64, is_expired: bool },
+    Invited { id: String, token: String, ends: u64, is_expired: bool, is_restricted: bool },
 }
 
 impl CurrentPerson {
+    /// True if the person has an invitation, which leads to a restricted account.
+    pub(super) fn has_restricted_invitation(&self) -> bool {
+        matches!(self.state, PersonState::Invited { is_restricted: true, .. })
+    }
+
     /// The record of a disabled account.
     pub(super) fn disabled(&self) -> Option<&DisabledRecord> {
         match &self.state {
@@ -130,7 +135,9 @@ impl CurrentPeople {
                 continue;
             }
             let stored = context.group(&self.group_address(id)?).await?;
-            for (username, _) in stored.members() {
+            for (username, _) in
+                stored.members().filter(|(_, member)| member.state != GroupMemberState::Excluded)
+            {
                 if let Some(person) = self.people.get_mut(username) {
                     person.groups.insert(id.clone());
                 }
@@ -141,12 +148,13 @@ impl CurrentPeople {
 
     fn add_invited(&mut self, invitation: InvitationSummary) {
         let mut groups = BTreeSet::new();
+        let mut is_restricted = keeps_restriction(&invitation);
         for (id, reference) in stored_references(&invitation) {
-            if self
-                .groups
-                .get(id)
-                .is_some_and(|head| is_reference_to(reference, id, head) && has_chosen_members(head))
+            if let Some(head) = self.groups.get(id)
+                && is_reference_to(reference, id, head)
+                && has_chosen_members(head)
             {
+                is_restricted |= head.is_restricted;
                 groups.insert(id.to_owned());
             }
         }
@@ -158,7 +166,8 @@ impl CurrentPeople {
             self.single_invitations.insert(username, id);
             return;
         };
-        let state = PersonState::Invited { id, token, ends, is_expired: ends <= AdminContext::now() };
+        let state =
+            PersonState::Invited { id, token, ends, is_expired: ends <= AdminContext::now(), is_restricted };
         self.people.entry(username).or_insert(CurrentPerson { jid, name: full_name, groups, state });
     }
 

@@ -49,10 +49,10 @@ impl<'a> RowOrder<'a> {
 
 fn tone(kind: ConsequenceKind) -> StatusTone {
     match kind {
-        ConsequenceKind::BanEnds | ConsequenceKind::SuspensionEnds | ConsequenceKind::RestrictionEnds => {
-            StatusTone::Bad
-        }
-        ConsequenceKind::RestrictionBegins | ConsequenceKind::MatchedByName => StatusTone::Warn,
+        ConsequenceKind::BanEnds | ConsequenceKind::SuspensionEnds => StatusTone::Bad,
+        ConsequenceKind::RestrictionStays
+        | ConsequenceKind::RestrictionBegins
+        | ConsequenceKind::MatchedByName => StatusTone::Warn,
         ConsequenceKind::LeaverReturns => StatusTone::Plain,
     }
 }

@@ -9,9 +9,9 @@ use crate::room::rights::VoiceTable;
 use crate::room::{Room, RoomFact, RoomMemberTable, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stentor_engine::{FormatLevel, 
-    CommandReply, Effects, EntityCommand, LOG, LogId, LogRow, Now, QueryResult, StoreQuery, StoreWrite,
-    StoredRecord,
+use stentor_engine::{
+    CommandReply, Effects, EntityCommand, FormatLevel, LOG, LogId, LogRow, Now, QueryResult, StoreQuery,
+    StoreWrite, StoredRecord,
 };
 use stentor_entity_core::archive::{ArchiveIdCipher, ID_KEY_RECORD};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry};

@@ -56,7 +56,8 @@ fn only_a_room_from_after_the_upgrade_is_refused_for_its_creator() {
         scenario.sends(B, &join("bob"));
         configures(&mut scenario, B, &[]);
         // The creator cannot hide behind another owner.
-        let items = format!("<item jid='{ALICE}' affiliation='owner'/><item jid='{BOB}' affiliation='admin'/>");
+        let items =
+            format!("<item jid='{ALICE}' affiliation='owner'/><item jid='{BOB}' affiliation='admin'/>");
         administers(&mut scenario, B, "set", &items);
         scenario.hosts_mut().level = FormatLevel::NEWEST;
         scenario.reconfigures();

@@ -210,7 +210,8 @@ fn repeated_list_of_members_lifts_no_ban() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     let list = json!({ "room": ROOM, "members": [JULIET] });
-    let affiliate = |rank| api.call("room.affiliate", json!({ "room": ROOM, "person": JULIET, "affiliation": rank }));
+    let affiliate =
+        |rank| api.call("room.affiliate", json!({ "room": ROOM, "person": JULIET, "affiliation": rank }));
     api.call("room.set", list.clone());
     affiliate("outcast");
     // Generated clients send the default that 0.5.0 has described.

@@ -2,6 +2,8 @@
 
 use super::*;
 use stentor_entity_core::groups::GroupFlags;
+use stentor_entity_core::transfer;
+use stentor_transfer::{ImportBatch, TransferRecord};
 
 pub(crate) fn restricts(scenario: &mut Scenario, id: &str, is_restricted: bool) {
     let flags = GroupFlags { is_restricted: Some(is_restricted), ..GroupFlags::default() };
@@ -11,7 +13,7 @@ pub(crate) fn restricts(scenario: &mut Scenario, id: &str, is_restricted: bool) 
 
 /// True if the message arrives, as it was sent. Otherwise its sender has to get an error.
 #[track_caller]
-fn reaches(scenario: &mut Scenario, from: &str, to: &str) -> bool {
+pub(super) fn reaches(scenario: &mut Scenario, from: &str, to: &str) -> bool {
     scenario.clear();
     let response =
         exchange(scenario, from, &format!("<message type='chat' to='{to}'><body>Hello</body></message>"));
@@ -181,4 +183,44 @@ fn chat_of_another_room_returns_after_the_restriction() {
         restricts(&mut scenario, "pupils", is_restricted);
         assert_eq!(is_listed(&mut scenario), !is_restricted);
     }
+}
+
+#[test]
+fn account_that_misses_updates_tells_a_lifting_from_a_new_group_with_the_same_id() {
+    for is_lifted in [true, false] {
+        let mut scenario = Scenario::online(&[CARL]);
+        scenario.account("anna@a.example");
+        sets(&mut scenario, "pupils", false, &[ANNA]);
+        restricts(&mut scenario, "pupils", true);
+        scenario.advance_time(20);
+        scenario.drops_idle();
+        scenario.sets_unloadable(&key(ANNA), "state", true);
+        if is_lifted {
+            restricts(&mut scenario, "pupils", false);
+            sets(&mut scenario, "pupils", false, &[]);
+        } else {
+            edits(&mut scenario, "pupils", GroupEdit::Delete);
+            sets(&mut scenario, "pupils", false, &[ANNA]);
+        }
+        scenario.sets_unloadable(&key(ANNA), "state", false);
+        scenario.advance_time(60);
+        scenario.connects(ANNA);
+        assert_eq!(reaches(&mut scenario, CARL, ANNA), is_lifted);
+    }
+}
+
+#[test]
+fn kept_restriction_is_exported_and_imported() {
+    let mut scenario = Scenario::online(&[ANNA, CARL]);
+    sets(&mut scenario, "pupils", false, &[ANNA]);
+    restricts(&mut scenario, "pupils", true);
+    edits(&mut scenario, "pupils", GroupEdit::Delete);
+    let (mut pieces, _) = scenario.exports("anna@a.example");
+    pieces.retain(|record| matches!(record, TransferRecord::Restricted));
+    let batch = ImportBatch { source: "export".to_owned(), pieces, is_last: true, ..ImportBatch::default() };
+    scenario.command(BERT, transfer::request(&batch));
+    scenario.connects(BERT);
+    assert!(!reaches(&mut scenario, CARL, BERT));
+    scenario.reloads(BERT);
+    assert!(!reaches(&mut scenario, CARL, BERT));
 }
