@@ -5,6 +5,7 @@
 //! - `model/` says what may happen and what must happen. `driver/` makes it happen on the server.
 //! - `run.rs` and `channels.rs` compare the two, and `shrink.rs` shortens a scenario that fails.
 //! - `plans.rs` splits a move or a spreadsheet into its steps.
+//! - `group_changes.rs` has sequences of its own: many groups, their changes and the undoing of these.
 //! - `races.rs` lets two actions overlap, with a takeover between them.
 //! - `planted.rs` proves that the checker finds bugs. `regressions.rs` and `boundaries.rs` have scenarios that few
 //!   seeds contain.
@@ -17,6 +18,7 @@ mod cast;
 mod channels;
 mod driver;
 mod generator;
+mod group_changes;
 mod model;
 mod plans;
 mod planted;
