@@ -58,7 +58,7 @@ fn new_account_gets_its_name_and_groups_and_its_page_changes_them() {
 
 #[test]
 fn selection_reaches_every_account_that_matches() {
-    let console = ConsoleFixture::start();
+    let console = ConsoleFixture::with(&[("STENTOR__ADMIN__UNDO_DELETE_DAYS", "0")]);
     let server = &console.server;
     // Accounts of a login provider need no password, so they are created quickly.
     providers::configure(server, "provider = 'jwt'\njwt.secret_file = 'login.secret'", "");

@@ -127,9 +127,7 @@ fn report_without_a_message_keeps_the_last_ones_of_the_room_until_an_erasure_end
     assert_eq!(shown["removed"][0], shown["messages"][0]["id"]);
 
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
-    assert!(
-        admin.follow(&admin.open(&format!("accounts?show={ROMEO}")), "Delete").contains("Review the report")
-    );
+    assert!(admin.open(&format!("do/user.remove?jid={ROMEO}")).contains("Review the report"));
     let erased = server.run_json(&["user", "delete", ROMEO, "--everywhere"]);
     assert!(erased["warnings"].to_string().contains(&format!("1 open report: {id} by {JULIET}")), "{erased}");
     console.stop(&[]);

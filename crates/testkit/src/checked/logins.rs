@@ -60,11 +60,13 @@ impl TestClient {
     pub fn authenticated(server: &CheckedServer, from: IpAddr, jid: &str) -> Self {
         let (local, domain) = jid.split_once('@').expect("a bare JID");
         let (mut client, features) = Self::starttls(server, from, domain);
-        // A domain with imported accounts may offer only the weaker one.
-        let mechanism = if features.contains(">SCRAM-SHA-256<") { "SCRAM-SHA-256" } else { "SCRAM-SHA-1" };
-        client
-            .authenticate(mechanism, local, PASSWORD, &ClientChannelBinding::None)
-            .expect("the password is right");
+        let outcome = if features.contains(">SCRAM-SHA-256<") {
+            client.authenticate("SCRAM-SHA-256", local, PASSWORD, &ClientChannelBinding::None)
+        } else {
+            // The domain has imported accounts that lack those keys.
+            client.authenticate_plain(local, PASSWORD)
+        };
+        outcome.expect("the password is right");
         client
     }
 

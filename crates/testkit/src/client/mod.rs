@@ -101,6 +101,21 @@ impl TestClient {
         Ok(())
     }
 
+    /// Logs in with PLAIN, and restarts the stream.
+    pub(crate) fn authenticate_plain(&mut self, local: &str, password: &str) -> Result<(), String> {
+        let message = base64::Engine::encode(
+            &base64::engine::general_purpose::STANDARD,
+            format!("\0{local}\0{password}"),
+        );
+        self.send(&format!(
+            "<auth xmlns='urn:ietf:params:xml:ns:xmpp-sasl' mechanism='PLAIN'>{message}</auth>"
+        ));
+        scram::response(self)?;
+        self.open_stream();
+        self.read_until("</stream:features>");
+        Ok(())
+    }
+
     /// Binds a resource. Returns the response.
     pub fn bind(&mut self, resource: &str) -> String {
         self.send(&format!(
