@@ -22,8 +22,12 @@ const ADVICE: &str = "If the clock is wrong, set it. If it is right, run `stento
 pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
     scope: HealthScope::Process,
     run: |context| {
-        let text = clock_problem(context.update_expiry_clock(|_, _| {}));
-        Box::pin(std::future::ready(Ok(Vec::from_iter(text.map(|text| AlertSubject::Job.warning(text))))))
+        Box::pin(async move {
+            // An operator who reads the warning may restart the server at once.
+            context.save_clock_leap().await?;
+            let text = clock_problem(context.update_expiry_clock(|_, _| {}));
+            Ok(Vec::from_iter(text.map(|text| AlertSubject::Job.warning(text))))
+        })
     },
 };
 
@@ -61,12 +65,14 @@ pub struct ExpiryTimeKeeper {
     sharing: StoreSharing,
     /// The clock, and when it was last advanced. `None` until a time is known.
     state: Mutex<Option<(ExpiryClock, Instant)>>,
+    /// Held from choosing a record until it is stored, so that an older one cannot replace it.
+    writing: tokio::sync::Mutex<()>,
 }
 
 impl ExpiryTimeKeeper {
     /// A keeper that knows no time yet.
     pub fn new(sharing: StoreSharing) -> Self {
-        Self { sharing, state: Mutex::default() }
+        Self { sharing, ..Self::default() }
     }
 }
 
@@ -105,9 +111,22 @@ impl JobContext {
     pub async fn confirm_clock(&self) -> ControlResult<()> {
         let wall = wall_clock()
             .ok_or_else(|| ControlError::refused("the server's clock is not set; set it first"))?;
-        self.store_expiry_time(ExpiryTimeRecord::confirmed(wall)).await?;
+        let _writing = self.expiry_time_keeper.writing.lock().await;
+        let record = ExpiryTimeRecord::confirmed(wall);
+        self.store_expiry_time(record).await?;
         self.update_expiry_clock(|clock, _| clock.confirm(wall));
         Ok(())
+    }
+
+    /// Stores a leap of the clock, if there is one. Otherwise the next start would take it for downtime.
+    ///
+    /// # Errors
+    /// The store did not respond.
+    pub async fn save_clock_leap(&self) -> ControlResult<()> {
+        match self.update_expiry_clock(|_, _| {}).map(|clock| clock.verdict()) {
+            Some(ClockVerdict::Leapt) => self.save_expiry_time().await,
+            _ => Ok(()),
+        }
     }
 
     /// Advances the time for expiry, and keeps its record current. A failing store has an alert of its own.
@@ -119,12 +138,10 @@ impl JobContext {
             let is_asleep = sharing == StoreSharing::Sleeping
                 && stored_at.is_some_and(|at| at.elapsed() < EXPIRY_TIME_SLEEP)
                 && clock.is_some_and(|clock| clock.verdict() == ClockVerdict::Plausible);
-            let record = if is_asleep { None } else { clock.and_then(|clock| clock.record_to_store()) };
-            let may_change = sharing == StoreSharing::Cluster || clock.is_none() || record.is_some();
+            let is_outdated = !is_asleep && clock.is_some_and(|clock| clock.record_to_store().is_some());
+            let may_change = sharing == StoreSharing::Cluster || clock.is_none() || is_outdated;
             // The record stays outdated after a failure, so the next round writes it.
-            if let Some(record) = record
-                && self.store_expiry_time(record).await.is_ok()
-            {
+            if is_outdated && self.save_expiry_time().await.is_ok() {
                 stored_at = Some(Instant::now());
             }
             tokio::time::sleep(EXPIRY_TIME_INTERVAL).await;
@@ -132,6 +149,16 @@ impl JobContext {
                 self.read_expiry_time().await;
             }
         }
+    }
+
+    /// Writes the record, if it is outdated.
+    async fn save_expiry_time(&self) -> ControlResult<()> {
+        let _writing = self.expiry_time_keeper.writing.lock().await;
+        let clock = self.update_expiry_clock(|_, _| {});
+        let Some(record) = clock.and_then(|clock| clock.record_to_store()) else { return Ok(()) };
+        self.store_expiry_time(record).await?;
+        self.update_expiry_clock(|clock, wall| clock.on_stored(Some(record), wall));
+        Ok(())
     }
 
     async fn store_expiry_time(&self, record: ExpiryTimeRecord) -> ControlResult<()> {

@@ -10,7 +10,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::limits::{DRAIN_POLL_INTERVAL, MOVE_TIMEOUT, PEER_DRAIN_TIMEOUT, SHUTDOWN_TIMEOUT};
+use crate::limits::{DRAIN_POLL_INTERVAL, MOVE_TIMEOUT, PEER_DRAIN_TIMEOUT, SHUTDOWN_TIMEOUT, STOP_RECORD_TIMEOUT};
 use crate::wiring::{self, OpsHttpServer};
 
 /// The parts to be stopped.
@@ -30,6 +30,9 @@ pub(crate) struct ShutdownHandles<'a> {
 /// Stops a server. Its sessions have the time `drain` to end. If the store does not respond, some threads may still
 /// be waiting for it afterwards.
 pub(crate) async fn shut_down(handles: ShutdownHandles<'_>, drain: Duration) {
+    if !matches!(timeout(STOP_RECORD_TIMEOUT, handles.context.save_clock_leap()).await, Ok(Ok(()))) {
+        tracing::warn!("could not record the leap of the clock; set the clock before you start the server");
+    }
     if let Some(cluster) = handles.cluster {
         wiring::record_orderly_stop(cluster, handles.context).await;
     }

@@ -146,6 +146,23 @@ fn expiry_waits_after_a_leap_until_the_time_is_confirmed() {
     stop(server);
 }
 
+/// After a start, a gap of a month would count as downtime.
+#[test]
+#[ignore = "needs libfaketime"]
+fn leap_of_a_running_server_waits_through_a_restart() {
+    let (clock, ConsoleFixture { server, .. }) = FakeClock::start_server();
+    clock.set_days_ahead(31);
+    assert!(asks_for_confirmation(&server));
+    let server = server.kill_and_restart();
+    assert!(asks_for_confirmation(&server), "the leap was stored before its warning");
+    assert_succeeds(&server, "clock confirm");
+
+    clock.set_days_ahead(62);
+    let server = clock.restart(server, 62);
+    assert!(asks_for_confirmation(&server), "the leap was stored at the stop");
+    stop(server);
+}
+
 #[test]
 #[ignore = "needs libfaketime"]
 fn data_from_a_clock_that_was_not_set_expires_no_earlier() {
