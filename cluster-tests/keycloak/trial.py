@@ -69,7 +69,6 @@ jwks_url = "{KEYCLOAK}/realms/staff/protocol/openid-connect/certs"
 issuer = "{KEYCLOAK}/realms/staff"
 audience = "chat"
 user_claim = "preferred_username"
-id_claim = "sub"
 session_seconds = {session_seconds}
 """)
 

@@ -45,7 +45,7 @@ pub struct JwtSettings {
     pub name_suffix: Option<String>,
     /// The claims that a token must have, each as a name and a value.
     pub required_claims: Vec<(String, String)>,
-    /// The claim with [`ProviderIdentity::id`].
+    /// The claim with [`ProviderIdentity::id`]. With `jwks_url`, `None` stands for `sub`, unless that is the name.
     pub id_claim: Option<String>,
     /// How long an account keeps its sessions after it has last shown a token.
     pub session_seconds: u64,
@@ -263,18 +263,17 @@ impl JwtProvider {
                  full address in {user_claim}, or {DOMAIN} in login.jwt.audience"
             ));
         }
+        // OpenID Connect Core 5.7: only `sub` is never given to somebody else. A backend's own tokens promise nothing.
+        let has_subject_id = self.settings.jwks_url.is_some() && user_claim != "sub" && text("sub").is_ok();
+        let id_claim = id_claim.as_deref().or(has_subject_id.then_some("sub"));
         Ok(ProviderIdentity {
             password_changed: None,
             claims: Some(claims.to_string()),
             issued_at: claims.get("iat").and_then(Value::as_f64).map(|seconds| seconds as u64),
             user: user.to_owned(),
             name: text("name").ok(),
-            id: id_claim.as_deref().map(text).transpose()?,
-            issuer: format!(
-                "jwt {} {}",
-                id_claim.as_deref().unwrap_or_default(),
-                issuer.as_deref().unwrap_or_default()
-            ),
+            id: id_claim.map(text).transpose()?,
+            issuer: format!("jwt {} {}", id_claim.unwrap_or_default(), issuer.as_deref().unwrap_or_default()),
         })
     }
 }

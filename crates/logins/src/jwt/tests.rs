@@ -277,3 +277,23 @@ async fn keys_are_read_as_people_paste_them() {
         check(&jwt, &by_secret(SECRET, &json!({ "alg": "HS256" }), &json!({})), "yes").await;
     }
 }
+
+#[tokio::test]
+async fn subject_is_the_id_if_the_keys_are_published() {
+    let person = json!({ "sub": "17", "name": "juliet", "id": "18" });
+    for (is_published, user_claim, id_claim, claims, expected) in [
+        (true, "name", None, &person, Some("17")),
+        (true, "name", Some("id"), &person, Some("18")),
+        (true, "name", None, &json!({ "name": "juliet" }), None),
+        (true, "sub", None, &person, None),
+        (false, "name", None, &person, None),
+    ] {
+        let mut jwt =
+            build(JwtSettings { jwks_url: Some("http://127.0.0.1:9/keys".into()), ..strict() }).unwrap();
+        jwt.settings.jwks_url.take_if(|_| !is_published);
+        jwt.settings.user_claim = user_claim.to_owned();
+        jwt.settings.id_claim = id_claim.map(str::to_owned);
+        let identity = jwt.user_from_claims(claims, "a.example").unwrap();
+        assert_eq!(identity.id.as_deref(), expected, "{is_published} {user_claim} {id_claim:?}");
+    }
+}
