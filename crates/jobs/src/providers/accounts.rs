@@ -119,8 +119,8 @@ impl ProviderRegistry {
     }
 
     /// True if the person's token was issued before its domain or an account with this name was removed, and so was
-    /// meant for an earlier account. False for a token without `iat`, and while the name is reserved, which has its
-    /// own error.
+    /// meant for an earlier account. A token without `iat` can be of any age. False while the name is reserved, which
+    /// has its own error.
     ///
     /// # Errors
     /// The store did not respond.
@@ -129,7 +129,8 @@ impl ProviderRegistry {
         jid: &BareJid,
         identity: &ProviderIdentity,
     ) -> ControlResult<bool> {
-        let Some((issued_at, name)) = identity.issued_at.zip(jid.local()) else { return Ok(false) };
+        let (Some(_), Some(name)) = (&identity.claims, jid.local()) else { return Ok(false) };
+        let issued_at = identity.issued_at.unwrap_or(0);
         // The removal of a domain erases its records of removed names.
         let next_second = issued_at.saturating_add(1).saturating_mul(1_000);
         if self.administration.hosts().domains.is_removed_since(jid.domain(), next_second) {

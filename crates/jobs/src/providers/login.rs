@@ -153,7 +153,7 @@ impl ProviderRegistry {
         Ok((account, admission))
     }
 
-    /// Refuses a token that was issued for an earlier account with this name. Changes nothing.
+    /// Refuses a token that may have been issued for an earlier account with this name. Changes nothing.
     ///
     /// # Errors
     /// The token is that old, or the store did not respond.
@@ -164,6 +164,12 @@ impl ProviderRegistry {
     ) -> Result<(), ProviderLoginError> {
         match self.is_for_removed_account(account, person).await {
             Ok(false) => Ok(()),
+            // A new token from this issuer would not help.
+            Ok(true) if person.issued_at.is_none() => Err(ProviderLoginError::Denied(
+                "the token has no iat, so it may be from before the deletion of an account with this name; make \
+                 the issuer add that claim"
+                    .to_owned(),
+            )),
             Ok(true) => Err(ProviderLoginError::Expired(
                 "the token's iat is before the deletion of an account with this name; if the token is new, check \
                  the clocks of this server and the issuer"

@@ -135,7 +135,9 @@ impl Backend {
 
     /// Connects with a signed token.
     pub(super) fn connect(&self, name: &str) -> Result<TestClient, String> {
-        let parts = [json!({ "alg": "HS256" }), json!({ "sub": name, "exp": 32_503_680_000_u64 })];
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let parts =
+            [json!({ "alg": "HS256" }), json!({ "sub": name, "iat": now, "exp": 32_503_680_000_u64 })];
         let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = URL_SAFE_NO_PAD.encode(mac(SECRET.as_bytes(), signed.as_bytes()));
         let token = format!("{signed}.{signature}");

@@ -118,7 +118,9 @@ fn token_from_before_a_deletion_opens_no_new_account() {
     assert_contains(&plain(&server, JULIET, &old).1, "<credentials-expired/>");
     let check = run(&server, &format!("check login {JULIET} --password {old}"));
     assert_contains(&check.unwrap_err(), "before the deletion");
-    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<success");
+    assert_contains(&plain(&server, JULIET, &token_for("juliet")).1, "<not-authorized/>");
+    let check = run(&server, &format!("check login {JULIET} --password {}", token_for("juliet")));
+    assert_contains(&check.unwrap_err(), "has no iat");
     stop(server);
 }
 
@@ -357,6 +359,7 @@ fn token_from_before_the_removal_of_its_domain_opens_no_account() {
     run(&server, "domain remove a.example --wait").unwrap();
     run(&server, "domain add a.example").unwrap();
     assert_contains(&plain(&server, juliet, &old).1, "<credentials-expired/>");
+    assert_contains(&plain(&server, juliet, &token_for(juliet)).1, "<not-authorized/>");
 
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     assert_contains(&plain(&server, juliet, &token(json!({ "sub": juliet, "iat": now }))).1, "<success");
