@@ -45,6 +45,15 @@ impl Config {
         environment: &[(String, String)],
         now: SystemTime,
     ) -> Result<LoadedConfig, ConfigError> {
+        Self::load_with_tree(path, environment, now).map(|(loaded, _)| loaded)
+    }
+
+    /// Does [`Config::load`], and also returns the settings as they were written.
+    fn load_with_tree(
+        path: &Path,
+        environment: &[(String, String)],
+        now: SystemTime,
+    ) -> Result<(LoadedConfig, ConfigTable), ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
         let (mut config, mut diagnostics, root) = read(path, &text, environment);
@@ -67,7 +76,7 @@ impl Config {
         diagnostics.extend(secrets::check(&config, &root));
         diagnostics.extend(login::check_files(&config, &root));
         diagnostics.extend(s3::check_key(&config.s3, root.get("s3")));
-        finish(path, config, diagnostics)
+        Ok((finish(path, config, diagnostics)?, root))
     }
 
     /// Like [`Config::load`], and also checks the data folder and probes the S3 bucket. A server that starts or runs
@@ -80,7 +89,7 @@ impl Config {
         environment: &[(String, String)],
         now: SystemTime,
     ) -> Result<LoadedConfig, ConfigError> {
-        let LoadedConfig { config, warnings } = Self::load(path, environment, now)?;
+        let (LoadedConfig { config, warnings }, root) = Self::load_with_tree(path, environment, now)?;
         let mut diagnostics = warnings.list().to_vec();
         for diagnostic in
             diagnostics.iter_mut().filter(|diagnostic| diagnostic.severity == DiagnosticSeverity::Unused)
@@ -89,7 +98,7 @@ impl Config {
         }
         diagnostics.extend(data::check(&config));
         diagnostics.extend(backups::check_folder(&config));
-        diagnostics.extend(s3::probe_bucket(&config.s3));
+        diagnostics.extend(s3::probe_bucket(&config.s3, &root));
         finish(path, config, diagnostics)
     }
 

@@ -134,13 +134,15 @@ pub(super) fn check_key(config: &S3Config, table: Option<&ConfigNode>) -> Vec<Co
 }
 
 /// Checks the bucket at the S3 server. If that does not respond, it is only a warning, because Stentor can start
-/// without it.
-pub(super) fn probe_bucket(config: &S3Config) -> Option<ConfigDiagnostic> {
+/// without it. `root` is the whole file.
+pub(super) fn probe_bucket(config: &S3Config, root: &ConfigTable) -> Option<ConfigDiagnostic> {
+    let has_chosen = root.node(&["s3", "delete_versions"]).is_some();
     let (severity, message, allowed) = match check_bucket(config.open().ok()??) {
         Ok(false) => return None,
+        Ok(true) if has_chosen => return None,
         Ok(true) => {
             let message = "keeps each deleted or expired file as an old version; only an erasure deletes those. Set \
-                           s3.delete_versions = true, unless a lifecycle rule of the bucket deletes them";
+                           s3.delete_versions = true, or to false if you want them or a lifecycle rule deletes them";
             (DiagnosticSeverity::Warning, message.to_owned(), "")
         }
         Err(error @ BucketError::Unavailable { .. }) => (DiagnosticSeverity::Warning, error.to_string(), ""),

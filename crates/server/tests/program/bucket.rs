@@ -1,7 +1,10 @@
 //! Settings for a bucket of an S3 server.
 
 use std::fs::{self, Permissions};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
+use std::thread;
 
 use crate::s3::TestS3Server;
 use stentor_testkit::program::{ServerProcess, initialised, stentor};
@@ -63,4 +66,43 @@ fn unusable_bucket_is_reported() {
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "a warning: {text}");
     assert!(text.contains(&format!("cannot use the S3 server {endpoint}")), "{text}");
+}
+
+/// The endpoint of a bucket that looks empty, and keeps what is deleted.
+fn versioned_bucket() -> String {
+    const LIST: &str = "<ListBucketResult/>";
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for connection in listener.incoming().flatten() {
+            let mut lines = BufReader::new(&connection).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
+            let body = if head.first().is_some_and(|line| line.starts_with("GET")) { LIST } else { "" };
+            let headers = "x-amz-delete-marker: true\r\nconnection: close";
+            let _ = write!(
+                &connection,
+                "HTTP/1.1 200 OK\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            // Closing with an unread body would reset the connection.
+            lines.count();
+        }
+    });
+    endpoint
+}
+
+#[test]
+fn old_versions_are_a_warning_until_the_operator_has_chosen() {
+    let folder = initialised();
+    let endpoint = versioned_bucket();
+    for (setting, warns) in [(None, true), (Some("false"), false)] {
+        let mut check = stentor(folder.path(), &["check"]);
+        check.env("AWS_ACCESS_KEY_ID", "id").env("AWS_SECRET_ACCESS_KEY", "secret");
+        check.env("STENTOR__S3__BUCKET", "files").env("STENTOR__S3__ENDPOINT", &endpoint);
+        let output =
+            check.envs(setting.map(|value| ("STENTOR__S3__DELETE_VERSIONS", value))).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(": fine"), "{text}");
+        assert_eq!((text.contains("s3.bucket"), text.contains("old version")), (warns, warns), "{text}");
+    }
 }
