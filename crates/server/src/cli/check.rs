@@ -2,6 +2,7 @@
 
 mod backups;
 pub(super) mod calls;
+mod stored_keys;
 mod turn_client;
 
 use std::os::unix::fs::MetadataExt;
@@ -30,9 +31,11 @@ pub(super) fn run(source: &ConfigSource, output: &CliOutput) -> Result<(), CliEr
     let member = loaded.config.cluster.as_ref();
     let digest = member.map(|_| format!("{:016x}", settings_digest(&loaded.config)));
     let listeners = loaded.config.listeners();
-    if loaded.config.store.engine.is_shared() {
-        warn(&risks(&loaded.config).unwrap_or_else(|error| unchecked(&error)), output);
+    let risks = if loaded.config.store.engine.is_shared() { risks(&loaded.config) } else { Ok(Vec::new()) };
+    if risks.is_ok() {
+        stored_keys::check(&loaded.config, output)?;
     }
+    warn(&risks.unwrap_or_else(|error| unchecked(&error)), output);
     let data = serde_json::json!({
         "file": file.display().to_string(),
         "hosts": domains,

@@ -187,7 +187,9 @@ fn secret_can_be_rotated_or_declared_lost() {
         !refused.status.success()
             && String::from_utf8_lossy(&refused.stderr).replace('\\', "").contains(&line)
     );
+    assert_fails(&server, "check", &line);
     change_file(&server, |text| text + &line);
+    assert_succeeds(&server, "check");
     let server = server.restart();
     assert!(serves_certificate(&server, "example.org", "example.org"));
     assert!(entry(&server, "example.org")["error"].as_str().unwrap().contains("cannot decrypt"));
