@@ -32,7 +32,7 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("token.create", "Create a token", "Create a token"),
     ("trace", "Trace messages", "Trace"),
     ("user.befriend", "Make two accounts contacts", "Make them contacts"),
-    ("user.delete-many", "Delete accounts with all their data", "Delete"),
+    ("user.delete-many", "Delete accounts with their own chats and contacts", "Delete"),
     ("user.disable-many", "Disable accounts", "Disable"),
     ("user.enable-many", "Enable accounts", "Enable"),
     ("user.export", "Export an account's data", "Export"),

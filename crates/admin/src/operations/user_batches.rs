@@ -200,7 +200,7 @@ impl Operation for DisableMany {
     }
 }
 
-/// Delete several accounts with all their data
+/// Delete several accounts with their own chats and contacts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteMany {

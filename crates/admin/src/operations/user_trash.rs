@@ -34,7 +34,7 @@ const MILLISECONDS_PER_DAY: u64 = 86_400_000;
 /// Delete accounts so that they can be restored for some days
 ///
 /// They are logged out and hidden in their groups, and their usernames stay reserved. When the time is over, they
-/// are erased with all their data.
+/// are erased with their own chats and contacts.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trash {

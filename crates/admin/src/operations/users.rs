@@ -194,7 +194,9 @@ impl Operation for Disable {
     }
 }
 
-/// Delete an account with all its data, and close its sessions
+/// Delete an account with its own chats and contacts, and close its sessions
+///
+/// Its messages stay in rooms and in other people's chats, unless you erase those too.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {

@@ -222,8 +222,10 @@ fn add_deletion(
     may_change: bool,
 ) {
     page.state = Some(TableCell::badge("Deleted", StatusTone::Bad));
-    let text =
-        format!("It can be restored until {}. Then it is erased with all its data.", time(&deleted.expires));
+    let text = format!(
+        "It can be restored until {}. Then it is erased with its own chats and contacts.",
+        time(&deleted.expires)
+    );
     page.add(NoticeBox {
         lead: "This account is deleted.".to_owned(),
         ..NoticeBox::new(StatusTone::Bad, text)

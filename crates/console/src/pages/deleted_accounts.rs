@@ -67,7 +67,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(ACCOUNTS, "Deleted accounts");
     page.back = Some(PageLink::new("Accounts", ACCOUNTS));
     page.intro =
-        "Nobody can log in to these accounts. Each is erased with all its data when its time is over."
+        "Nobody can log in to these accounts. Each is erased with its own chats and contacts when its time is over."
             .to_owned();
     page.add(SearchForm {
         text: text.to_owned(),
