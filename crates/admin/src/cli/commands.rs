@@ -1,15 +1,13 @@
 //! A command for each operation of the table.
 
-use std::io::{self, IsTerminal as _, Write as _};
-
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use rustix::process::{getpgrp, getpid};
 
 use super::aliases::{EXAMPLES, RENAMED};
+use super::confirmation::{ConfirmationTerminal, given_arguments};
 use super::{CliError, CliErrorKind, CliSession};
 use crate::inputs::TypedAddress;
 use crate::operations::{GROUPS, user_list};
-use crate::{ControlErrorKind, OPERATIONS, OperationEffect, OperationEntry};
+use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 const YES: &str = "yes";
 
@@ -75,8 +73,6 @@ fn with_examples(command: Command, name: &str) -> Command {
 pub struct ParsedCommand<'a> {
     entry: &'static OperationEntry,
     matches: &'a ArgMatches,
-    /// The words of the command, with dots between them.
-    name: String,
 }
 
 impl<'a> ParsedCommand<'a> {
@@ -90,7 +86,7 @@ impl<'a> ParsedCommand<'a> {
         let name = words.join(".");
         let operation = RENAMED.iter().find(|(_, new)| *new == name).map_or(&*name, |(old, _)| old);
         let entry = OperationEntry::find(operation).ok().filter(|entry| entry.metadata.part_of.is_none())?;
-        Some(Self { entry, matches, name })
+        Some(Self { entry, matches })
     }
 
     /// Runs the command.
@@ -103,12 +99,11 @@ impl<'a> ParsedCommand<'a> {
         let is_final = self.entry.metadata.effect == OperationEffect::Destroys && !is_set("dry_run");
         if is_final
             && !is_set(YES)
-            && !is_deprecated(&self.name)
-            && !cli_session.output.is_json
-            && is_interactive()
+            && let Some(terminal) = ConfirmationTerminal::open(&cli_session.output)
         {
             cli_session.connect()?;
-            confirm(&self.entry.summary())?;
+            let targets = given_arguments(&command(self.entry, self.entry.metadata.name), self.matches);
+            terminal.confirm(&self.entry.summary(), &targets)?;
         }
         (self.entry.command)(self.matches, cli_session)
     }
@@ -136,22 +131,6 @@ impl<'a> ParsedCommand<'a> {
         }
         Ok(())
     }
-}
-
-/// True if a person has typed the command. A script may have a terminal too, but its commands lead no process group.
-fn is_interactive() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal() && getpgrp() == getpid()
-}
-
-fn confirm(summary: &str) -> Result<(), CliError> {
-    const FINAL: &str = ". This cannot be undone";
-    write!(io::stderr(), "{}{FINAL}. Continue? [y/N] ", summary.trim_end_matches(FINAL))?;
-    let mut reply = String::new();
-    io::stdin().read_line(&mut reply)?;
-    let is_agreed = matches!(reply.trim().to_lowercase().as_str(), "y" | "yes");
-    is_agreed
-        .then_some(())
-        .ok_or_else(|| CliError::new(ControlErrorKind::Refused, "cancelled; nothing was done"))
 }
 
 #[cfg(test)]

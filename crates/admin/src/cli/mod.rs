@@ -2,6 +2,7 @@
 
 mod aliases;
 mod commands;
+mod confirmation;
 mod escape;
 mod journal;
 mod output;
@@ -10,6 +11,7 @@ mod terminal;
 
 pub use aliases::{EXAMPLES, command_name};
 pub use commands::{ParsedCommand, add_commands};
+pub use confirmation::ConfirmationTerminal;
 pub use escape::{ControlCharEscaper, escaped, is_hidden};
 pub use journal::journal_prefix;
 pub use output::{CliError, CliErrorKind, CliOutput, duration, plural, table, write};

@@ -9,10 +9,9 @@ use crate::{
     OperationTarget,
 };
 
-/// Confirm that the server's clock is right
+/// Confirm that the server's clock is right, and erase all that has expired by it
 ///
 /// After the clock has leapt forward, old files, messages and deleted accounts are kept until you confirm the time.
-/// Then the server erases everything that has expired by this clock.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmClock {}

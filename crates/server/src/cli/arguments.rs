@@ -281,7 +281,11 @@ pub enum StoreCommand {
     ///
     /// Use it after an upgrade from 0.1.0 or earlier, once all cluster members are stopped. Those versions cannot run
     /// afterwards. A single server does this by itself when it starts.
-    Upgrade,
+    Upgrade {
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        yes: bool,
+    },
     /// Copy the uploaded files from their folder into the S3 bucket, with their owners and names
     ///
     /// It changes nothing in the folder. Run it again after an interruption: files that the bucket has are not sent

@@ -103,7 +103,9 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
         }
         LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),
         LocalCommand::Store(StoreCommand::CopyUploads) => store::copy_uploads(&source.read()?.config, output),
-        LocalCommand::Store(StoreCommand::Upgrade) => store_upgrade::run(&source.read()?.config, output),
+        LocalCommand::Store(StoreCommand::Upgrade { yes }) => {
+            store_upgrade::run(&source.read()?.config, yes, output)
+        }
         LocalCommand::Script(ScriptCommand::Try(arguments)) => script::run(&source, &arguments, output),
         LocalCommand::Import(import) => {
             transfer::import(&import, &mut CliSession::new(source.socket(output)?, *output))

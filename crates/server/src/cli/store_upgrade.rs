@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use stentor_admin::ControlErrorKind;
-use stentor_admin::cli::{CliError, CliOutput};
+use stentor_admin::cli::{CliError, CliOutput, ConfirmationTerminal};
 use stentor_cluster::limits::FENCE_TIMEOUT_MS;
 use stentor_config::Config;
 use stentor_engine::FormatLevel;
@@ -14,7 +14,14 @@ use super::restore::unavailable;
 use super::store::{has_store, with_store};
 use crate::wiring;
 
-pub(super) fn run(config: &Config, output: &CliOutput) -> Result<(), CliError> {
+pub(super) fn run(config: &Config, is_confirmed: bool, output: &CliOutput) -> Result<(), CliError> {
+    if !is_confirmed && let Some(terminal) = ConfirmationTerminal::open(output) {
+        let level = FormatLevel::PREVIOUS;
+        let summary = format!(
+            "Raise the store to format level {level}. Versions below that level cannot run afterwards"
+        );
+        terminal.confirm(&summary, &[])?;
+    }
     let before = if !has_store(config) {
         None
     } else if config.store.embedded().is_some() {

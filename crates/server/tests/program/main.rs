@@ -15,6 +15,7 @@ mod bytestreams;
 mod clocks;
 mod columns;
 mod concerns;
+mod confirmations;
 mod consequences;
 mod console;
 mod console_client;
@@ -314,40 +315,6 @@ fn ctrl_c_cancels_the_password_prompt() {
         "{text}"
     );
     assert_eq!(run(folder, &["user", "show", "juliet@example.org"]).status.code(), Some(1));
-    drop(server);
-}
-
-/// `script` makes the terminal. With `exec`, the command leads its process group, as one that a person types does.
-#[test]
-#[ignore = "needs script"]
-fn typed_command_asks_before_it_deletes() {
-    stentor_testkit::tools::require("script").unwrap();
-    let folder = initialised();
-    let folder = folder.path();
-    let server = ServerProcess::start(folder);
-    let program = stentor(folder, &[]).get_program().to_string_lossy().into_owned();
-    for (line, response, asks, is_deleted) in [
-        ("exec PROGRAM user delete JID", "\n", true, false),
-        ("exec PROGRAM user delete JID", "y\n", true, true),
-        ("exec PROGRAM user delete JID --yes", "", false, true),
-        ("exec PROGRAM user remove JID", "", false, true),
-        ("PROGRAM user delete JID; true", "", false, true),
-    ] {
-        run(folder, &["user", "create", "juliet@example.org", "--password", "secret"]);
-        let line = line.replace("PROGRAM", &program).replace("JID", "juliet@example.org");
-        let mut terminal = Command::new("script");
-        terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(folder);
-        let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let mut typed = terminal.stdin.take().expect("it is piped");
-        typed.write_all(response.as_bytes()).expect("typed");
-        let shown = String::from_utf8(terminal.wait_with_output().expect("it ends").stdout).expect("UTF-8");
-        let exists = run(folder, &["user", "show", "juliet@example.org"]).status.success();
-        assert_eq!(
-            (shown.contains("cannot be undone. Continue?"), !exists),
-            (asks, is_deleted),
-            "{line}: {shown}"
-        );
-    }
     drop(server);
 }
 
