@@ -62,6 +62,8 @@ pub enum CallerIdentity {
     Owner(BareJid),
     /// The script with this name.
     Script(String),
+    /// The server itself, in a job.
+    Server,
 }
 
 impl fmt::Display for CallerIdentity {
@@ -71,6 +73,7 @@ impl fmt::Display for CallerIdentity {
             Self::Token { id, name } => write!(f, "token {id} ({name})"),
             Self::Account(jid) | Self::Owner(jid) => write!(f, "{jid}"),
             Self::Script(name) => write!(f, "script {name}"),
+            Self::Server => f.write_str("server"),
         }
     }
 }

@@ -221,6 +221,13 @@ pub const LEVEL_CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
 /// The least time between two requests for the format level, to the store or to a member.
 pub const LEVEL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// For how long only the new release has to run before an upgrade finishes by itself. An operator has seen each day of
+/// the week by then.
+pub const UPGRADE_FINISH_DELAY: Duration = Duration::from_secs(7 * 24 * 3_600);
+
+/// How often a member checks whether an unfinished upgrade is due, and looks for older members. It reads only memory.
+pub const UPGRADE_POLL_INTERVAL: Duration = Duration::from_secs(5);
+
 /// How long a login to the console lasts: a working day.
 pub const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 

@@ -7,7 +7,7 @@ use stentor_store::limits::LANES_MAX;
 
 use super::Config;
 use super::rule::{ChoiceRule, IntegerRule, OptionalRule, PathRule};
-use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, restart};
+use super::setting::{ConfigReader, ConfigSection, FieldBinding, SettingSpec, ValueRule, live, restart};
 use super::tree::{ConfigNode, ConfigTable};
 
 /// The storage engine.
@@ -94,6 +94,8 @@ pub struct StoreConfig {
     /// The size of the connection pool for logins and other short reads. Zero derives the size from the number of CPU
     /// cores.
     pub readers: u64,
+    /// True if only an operator finishes an upgrade.
+    pub hold_upgrade: bool,
 }
 
 impl Default for StoreConfig {
@@ -113,6 +115,7 @@ impl Default for StoreConfig {
             allow_sleep: false,
             authority: None,
             readers: 0,
+            hold_upgrade: false,
         }
     }
 }
@@ -147,6 +150,10 @@ impl ConfigSection for StoreConfig {
                 |config: &mut Self| &mut config.cache_bytes,
                 IntegerRule { min: 1 << 20, max: 1 << 40, unit: "bytes" },
             ),
+        ),
+        live(
+            "hold_upgrade",
+            &FieldBinding(|config: &mut Self| &mut config.hold_upgrade, super::rule::BoolRule),
         ),
         restart("url", &FieldBinding(|config: &mut Self| &mut config.url, OptionalRule(DatabaseUrlRule))),
         restart(

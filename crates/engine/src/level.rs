@@ -1,7 +1,7 @@
 //! The format level: one number for what a server may store, and what it may send to other members.
 //!
 //! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it
-//! writes and sends. So the previous release can run beside it, or replace it, until the operator raises the level.
+//! writes and sends. So the previous release can run beside it, or replace it, until the upgrade is finished.
 //! A server runs only at [`FormatLevel::SUPPORTED`], so code needs to ask only whether the newest level is in force.
 
 use core::fmt;

@@ -25,7 +25,8 @@ pub(crate) const HEALTH: HealthCheck<JobContext> = HealthCheck {
 };
 
 /// Work that is done in rounds. Two members can be in charge for a while, so a round must be idempotent.
-pub(crate) trait Job {
+#[expect(async_fn_in_trait, reason = "jobs run on one thread, so their futures need not be `Send`")]
+pub trait Job {
     /// Does the next piece of work. Returns the pause until more is due.
     async fn run_round(&mut self) -> ControlResult<Duration>;
 
@@ -108,7 +109,7 @@ impl JobContext {
     }
 
     /// Runs one job. The member that owns the address is in charge. Without an address, each member does its own part.
-    pub(crate) async fn run_job<J: Job>(&self, name: &str, address: Option<&str>, mut job: J) {
+    pub async fn run_job<J: Job>(&self, name: &str, address: Option<&str>, mut job: J) {
         let status = JobStatus { name: name.to_owned(), ..JobStatus::default() };
         let state = Arc::new(Mutex::new(JobState { status, alert: None }));
         self.job_statuses.0.lock().retain(|state| state.strong_count() > 0);

@@ -51,4 +51,4 @@ pub mod webhooks;
 pub use context::JobContext;
 pub use error::{ControlError, ControlErrorKind, ControlResult, without_final_period};
 pub use expiry_time::{ExpiryTimeKeeper, StoreSharing};
-pub use job::{JobStatus, JobStatuses};
+pub use job::{Job, JobStatus, JobStatuses};

@@ -181,6 +181,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
     accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
     accepting.push(tokio::spawn(context.clone().track_members()));
+    accepting.push(tokio::task::spawn_local(context.clone().finish_upgrade_when_due()));
     if let Some(cluster) = &cluster {
         accepting.push(tokio::spawn(Arc::clone(&context.comparison).run(runtime.handle(), cluster.clone())));
     }

@@ -15,6 +15,7 @@
 //! - By default, all backups together take at most half of the free space (`half.rs`).
 //! - Nothing is written below the mount point of a missing disk (`disk.rs`).
 
+mod before_upgrade;
 mod compression;
 mod disk;
 mod half;

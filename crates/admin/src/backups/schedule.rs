@@ -25,9 +25,9 @@ const SERVER_ID_BYTES: usize = 8;
 /// The state of this server's backups.
 pub struct BackupScheduler {
     /// The id of this server in its backups.
-    server: String,
+    pub(super) server: String,
     /// Its one permit is taken while a backup is written.
-    writing: Arc<Semaphore>,
+    pub(super) writing: Arc<Semaphore>,
     reloaded: Notify,
     /// `None` while backups are off, and until their folder was first read.
     pub(super) state: Mutex<Option<BackupState>>,
@@ -202,6 +202,14 @@ impl AdminContext {
         made.await.map_err(ControlError::unexpected)?.map_err(ControlError::refused)
     }
 
+    /// Fails if the server is stopping, or if a backup in `folder` has no space for this many more bytes.
+    pub(super) fn guard_backup_write(&self, folder: &Path, config: &Config, bytes: u64) -> io::Result<()> {
+        if *self.phase.borrow() != ServerPhase::Running {
+            return Err(io::Error::other("the server is stopping"));
+        }
+        space::require_space(folder, config.backups.reserve_bytes(), bytes)
+    }
+
     /// Writes a backup, and records the result. This function blocks.
     fn write_backup(&self, writer: &BackupWriter, config: &Config) -> Result<BackupFolder, String> {
         if let Some(advice) = disk::missing_disk(&writer.folder, &config.data) {
@@ -209,12 +217,7 @@ impl AdminContext {
         }
         // This notices a vanished folder before the writer makes it again. The writer reports any error.
         let _ = self.backups.scan(&writer.folder, config);
-        let guard = |bytes| {
-            if *self.phase.borrow() != ServerPhase::Running {
-                return Err(io::Error::other("the server is stopping"));
-            }
-            space::require_space(&writer.folder, config.backups.reserve_bytes(), bytes)
-        };
+        let guard = |bytes| self.guard_backup_write(&writer.folder, config, bytes);
         let written = if config.backups.is_limited_to_half() {
             half::write(writer, &guard, &|| space::available_bytes(&writer.folder, 0))
         } else {
@@ -253,7 +256,7 @@ impl AdminContext {
 }
 
 /// An error with the remedy, if the system's own words have none.
-fn explain(error: &io::Error) -> String {
+pub(super) fn explain(error: &io::Error) -> String {
     let remedy = match error.kind() {
         ErrorKind::PermissionDenied => {
             ". The server's user needs access to it; run `stentor check` for advice"

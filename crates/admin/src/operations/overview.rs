@@ -2,12 +2,13 @@
 
 use super::scripts::ScriptEntry;
 use super::server::backup_age;
+use super::upgrade::UpgradeReport;
 use std::collections::BTreeMap;
 
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{ClusterMemberId, Slot};
+use stentor_engine::{ClusterMemberId, FormatLevel, Slot};
 use stentor_jobs::JobStatus;
 use stentor_runtime::cluster::{ClusterMemberLiveness, ClusterMemberStatus};
 use tokio::time::timeout;
@@ -42,6 +43,9 @@ pub struct ServerOverview {
     /// The scheduled backups. `null` if the server makes none.
     #[serde(default)]
     pub backups: Option<BackupStatus>,
+    /// The progress of an upgrade. `null` if it is finished.
+    #[serde(default)]
+    pub upgrade: Option<UpgradeReport>,
     /// Remote servers that could not be reached within the last hour, and have not been reached since.
     pub unreachable: Vec<UnreachableServer>,
     /// The interval between two points of the history, in seconds.
@@ -214,10 +218,12 @@ impl Operation for ShowOverview {
         gone.retain(|gone| members.iter().all(|member| member.name != gone.name));
         members.extend(gone);
         members.sort_by(|one, other| (one.name.len(), &one.name).cmp(&(other.name.len(), &other.name)));
+        let upgrade = UpgradeReport::collect(context);
         Ok(ServerOverview {
             answered_by,
             members,
             backups: BackupStatus::collect(context),
+            upgrade: (!upgrade.is_finished).then_some(upgrade),
             unreachable: unreachable.into_values().collect(),
             step_seconds: SAMPLE_INTERVAL.as_secs(),
             history: history(slots, &series),
@@ -234,6 +240,7 @@ impl Operation for ShowOverview {
         lines.extend(
             overview.backups.as_ref().map(|backups| format!("last good backup: {}", backup_age(backups))),
         );
+        lines.extend(overview.upgrade.as_ref().map(|upgrade| upgrade.advice(FormatLevel::NEWEST.number())));
         for member in &overview.members {
             let failed = member.jobs.iter().filter_map(|job| Some((&job.name, job.error.as_ref()?)));
             let listed_below: Vec<_> =

@@ -47,7 +47,7 @@ pub struct ServerStatus {
     /// The scheduled backups. `null` if the server makes none.
     #[serde(default)]
     pub backups: Option<BackupStatus>,
-    /// True if new features stay disabled until `stentor cluster upgrade finish` is run.
+    /// True if new features stay disabled until the upgrade is finished.
     #[serde(default)]
     pub is_upgrading: bool,
     /// Problems that need attention.

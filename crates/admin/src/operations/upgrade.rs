@@ -26,6 +26,10 @@ pub struct UpgradeReport {
     pub newest_level: u16,
     /// True if the active level is the newest level.
     pub is_finished: bool,
+    /// When the upgrade finishes by itself (RFC 3339). `null` if it is finished, if a cluster member runs an older
+    /// version, or if the setting `store.hold_upgrade` holds it back.
+    #[serde(default)]
+    pub finishes_at: Option<String>,
     /// The cluster members, by their names. A single server has none.
     pub members: Vec<ClusterMemberLevels>,
 }
@@ -43,7 +47,7 @@ pub struct ClusterMemberLevels {
 }
 
 impl UpgradeReport {
-    fn collect(context: &AdminContext) -> Self {
+    pub(super) fn collect(context: &AdminContext) -> Self {
         let table = context.cluster.as_ref().map(|cluster| cluster.table());
         let members =
             table.iter().flat_map(|table| table.members().values()).map(|member| ClusterMemberLevels {
@@ -55,17 +59,19 @@ impl UpgradeReport {
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let level = context.administration.level().number();
         let newest_level = FormatLevel::NEWEST.number();
-        Self { level, newest_level, is_finished: level == newest_level, members }
+        let remaining = context.time_until_upgrade_finishes();
+        let finishes_at =
+            remaining.map(|time| AdminContext::timestamp(AdminContext::now() + time.as_millis() as u64));
+        Self { level, newest_level, is_finished: level == newest_level, finishes_at, members }
     }
 
     /// Returns a line with the format level and the operator's next step. `installed_level` is the newest level of the
     /// program that prints it, which can be newer than the running server.
-    fn advice(&self, installed_level: u16) -> String {
-        let Self { level, newest_level, members, .. } = self;
+    pub(super) fn advice(&self, installed_level: u16) -> String {
+        let Self { level, newest_level, finishes_at, members, .. } = self;
         if *newest_level < installed_level {
             return format!(
-                "format level {level}: this server still runs an older version. Restart it, then run \
-                 `stentor cluster upgrade finish`"
+                "format level {level}: this server still runs an older version. Restart it first"
             );
         }
         let below = |level: u16| {
@@ -74,12 +80,15 @@ impl UpgradeReport {
                 .filter(|names| !names.is_empty())
         };
         let goal = members.iter().map(|member| member.highest_level).fold(*newest_level, u16::max);
-        match below(goal) {
-            Some(old) => {
-                format!("format level {level}: upgrade {old}, then run `stentor cluster upgrade finish`")
+        match (below(goal), finishes_at) {
+            (Some(old), _) => format!("format level {level}: upgrade {old} first"),
+            (None, _) if self.is_finished => format!("format level {level}: the upgrade is finished"),
+            (None, Some(time)) => {
+                format!(
+                    "format level {level}: you can go back until {time}, when the upgrade finishes by itself"
+                )
             }
-            None if self.is_finished => format!("format level {level}: the upgrade is finished"),
-            None => format!(
+            (None, None) => format!(
                 "format level {level}: you can go back, or run `stentor cluster upgrade finish` for level {goal}"
             ),
         }
@@ -114,7 +123,8 @@ impl Operation for Status {
 /// Raise the format level, which turns on the new features. The previous version cannot run afterwards
 ///
 /// The step is refused while any cluster member runs the previous version. It ends when all cluster
-/// members use the new level. A single server needs this step too.
+/// members use the new level. Without this command, an upgrade finishes after a week in which only the
+/// new version has run.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Finish {}
@@ -191,10 +201,10 @@ mod tests {
                 &[2, 2],
                 "format level 1: you can go back, or run `stentor cluster upgrade finish` for level 2",
             ),
-            (1, &[1, 2, 1], "format level 1: upgrade a, c, then run `stentor cluster upgrade finish`"),
+            (1, &[1, 2, 1], "format level 1: upgrade a, c first"),
             (2, &[2, 2], "format level 2: the upgrade is finished"),
             // This member is the old one.
-            (2, &[2, 3], "format level 2: upgrade a, then run `stentor cluster upgrade finish`"),
+            (2, &[2, 3], "format level 2: upgrade a first"),
         ] {
             let member = |(name, &highest_level): (char, &u16)| ClusterMemberLevels {
                 name: name.into(),
@@ -202,7 +212,8 @@ mod tests {
                 highest_level,
             };
             let members = ('a'..).zip(highest).map(member).collect();
-            let report = UpgradeReport { level, newest_level: 2, is_finished: level == 2, members };
+            let report =
+                UpgradeReport { level, newest_level: 2, is_finished: level == 2, finishes_at: None, members };
             assert_eq!(report.advice(2), expected);
             assert!(report.advice(3).contains("still runs an older version"));
         }

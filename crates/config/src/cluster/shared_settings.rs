@@ -77,7 +77,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
     // Members that see each other have the same database, by whichever address.
     section(
         "store",
-        "",
+        "hold_upgrade",
         "engine path cache_bytes url password_file tls authority readers lanes gather_milliseconds allow_sleep",
     ),
     // A member makes no scheduled backups.

@@ -15,7 +15,7 @@ use super::{
     backups, menu_entries,
 };
 use crate::chart::{ChartCurve, bands, curve};
-use crate::humanize::{ago, capital, count, duration, number, rounded, sentence};
+use crate::humanize::{ago, capital, count, duration, number, rounded, sentence, time};
 use crate::limits::{ACTIVITY_TIMEOUT, UNREACHABLE_NAMED_MAX};
 use crate::request::{ConsoleRequest, FormValues};
 use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, TableCard, TableCell};
@@ -95,6 +95,13 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         request.action("Announce", &announce::Announce::METADATA, &[]),
         request.action("Invite somebody", &invitations::Invite::METADATA, &[]).map(PageLink::main),
     ]);
+    if let Some(finishes_at) = overview.upgrade.as_ref().and_then(|upgrade| upgrade.finishes_at.as_ref()) {
+        let text = format!(
+            "The upgrade finishes by itself on {}. Until then, you can go back to the previous version.",
+            time(finishes_at)
+        );
+        page.add(NoticeBox::new(StatusTone::Plain, text));
+    }
     page.add(LiveOverview {
         is_cluster: answered_by.is_some(),
         concerns: concerns(request, &overview),

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::sole_release::SoleRelease;
 use crate::limits::{
     CLOCK_LEAP_MAX, DOWNTIME_MAX, EXPIRY_CATCH_UP_PACE, EXPIRY_TIME_LEAD, EXPIRY_TIME_PRECISION,
 };
@@ -23,12 +24,17 @@ pub(super) struct ExpiryTimeRecord {
     /// The wall clock of a member at which it has leapt, as long as nobody has confirmed that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     leapt_to: Option<u64>,
+    /// `None` if 0.5.0 has written the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sole_release: Option<SoleRelease>,
 }
 
 impl ExpiryTimeRecord {
-    /// The record for a time that an operator has confirmed.
-    pub(super) fn confirmed(wall: u64) -> Self {
-        Self { v: VERSION, time: wall, wall: Some(wall), leapt_to: None }
+    /// The record for a time that an operator has confirmed. `clock` is that of the member, if it has one yet.
+    pub(super) fn confirmed(wall: u64, clock: Option<ExpiryClock>) -> Self {
+        let since = clock.map_or(wall, |clock| clock.sole_since.min(wall));
+        let sole_release = Some(SoleRelease::since(since));
+        Self { v: VERSION, time: wall, wall: Some(wall), leapt_to: None, sole_release }
     }
 }
 
@@ -60,6 +66,8 @@ pub(super) struct ExpiryClock {
     wall: Option<u64>,
     /// The record as it was last read.
     stored: Option<ExpiryTimeRecord>,
+    /// See [`SoleRelease::since`]. It can be as late as the wall clock, so that earlier downtime never counts.
+    sole_since: u64,
 }
 
 impl ExpiryClock {
@@ -69,7 +77,21 @@ impl ExpiryClock {
         let time = stored.map(|record| record.time).or(wall)?;
         // Members that run may still be catching up.
         let last_seen = stored.and_then(|record| record.wall).unwrap_or(time);
-        Some(Self { time, plausible_until: after_downtime(last_seen, stored), wall: Some(time), stored })
+        let plausible_until = after_downtime(last_seen, stored);
+        let mut clock = Self { time, plausible_until, wall: Some(time), stored, sole_since: 0 };
+        clock
+            .delay_sole_since(SoleRelease::stored_since(stored.and_then(|record| record.sole_release)), wall);
+        Some(clock)
+    }
+
+    /// For how many milliseconds only this release has used the store.
+    pub(super) fn sole_release_age(&self) -> u64 {
+        self.time.saturating_sub(self.sole_since)
+    }
+
+    /// Counts [`Self::sole_release_age`] from `since` at the earliest, and from now at the latest.
+    pub(super) fn delay_sole_since(&mut self, since: u64, wall: Option<u64>) {
+        self.sole_since = self.sole_since.max(since).min(self.time.max(wall.unwrap_or(0)));
     }
 
     pub(super) fn time(&self) -> u64 {
@@ -89,6 +111,7 @@ impl ExpiryClock {
         self.time = self.time.saturating_add(elapsed);
         self.plausible_until = self.plausible_until.saturating_add(elapsed);
         self.wall = wall;
+        let passed = self.time;
         let step = elapsed * EXPIRY_CATCH_UP_PACE;
         match (self.verdict(), wall) {
             (ClockVerdict::Leapt, _) => {}
@@ -105,6 +128,8 @@ impl ExpiryClock {
                 }
             }
         }
+        self.sole_since = self.sole_since.saturating_add(self.time).saturating_sub(passed);
+        self.delay_sole_since(0, wall);
     }
 
     /// Handles the record that was just read. If it has changed, a running member has written it. That member's
@@ -117,6 +142,7 @@ impl ExpiryClock {
             self.plausible_until = other.saturating_add(LEAP);
         }
         self.plausible_until = self.plausible_until.max(self.time.saturating_add(LEAP));
+        self.delay_sole_since(SoleRelease::stored_since(record.sole_release), Some(wall));
     }
 
     /// Trusts the wall clock, because an operator says so.
@@ -136,9 +162,18 @@ impl ExpiryClock {
             let agrees = stored.wall.zip(wall).is_none_or(|(other, own)| other.abs_diff(own) <= LEAP);
             // A smaller leap also holds back the larger ones.
             let has_leap = leapt_to.is_none_or(|own| stored.leapt_to.is_some_and(|other| other < own + LEAP));
-            agrees && has_leap && stored.time.abs_diff(self.time) <= PRECISION
+            let since = SoleRelease::stored_since(stored.sole_release);
+            let has_release = since < u64::MAX && self.sole_since <= since.saturating_add(PRECISION);
+            agrees && has_leap && has_release && stored.time.abs_diff(self.time) <= PRECISION
         });
-        (!is_current).then_some(ExpiryTimeRecord { v: VERSION, time: self.time, wall, leapt_to })
+        let sole_release = Some(SoleRelease::since(self.sole_since));
+        (!is_current).then_some(ExpiryTimeRecord {
+            v: VERSION,
+            time: self.time,
+            wall,
+            leapt_to,
+            sole_release,
+        })
     }
 }
 
@@ -187,6 +222,27 @@ mod tests {
 
         fn set_clock(&mut self, member: usize, error: Option<i64>) {
             self.members[member].1 = error;
+        }
+
+        fn confirm(&mut self, member: usize) {
+            let (clock, error) = &mut self.members[member];
+            let wall = self.now.saturating_add_signed(error.unwrap());
+            self.stored = Some(ExpiryTimeRecord::confirmed(wall, Some(*clock)));
+            clock.confirm(wall);
+        }
+
+        /// Writes the record as 0.5.0 does.
+        fn write_as_previous_release(&mut self) {
+            let written = serde_json::json!({ "v": VERSION, "time": self.now, "wall": self.now });
+            self.stored = serde_json::from_value(written).ok();
+        }
+
+        /// Checks for how long, by each member, only this release has run.
+        #[track_caller]
+        fn check_release_age(&self, expected: u64) {
+            for (clock, _) in &self.members {
+                assert!(clock.sole_release_age().abs_diff(expected) <= HOUR / 2, "{clock:?} at {}", self.now);
+            }
         }
 
         fn run(&mut self, time: u64) {
@@ -293,8 +349,7 @@ mod tests {
         }
         site.run(HOUR);
         site.check(1, Leapt, YEAR + HOUR);
-        site.members[0].0.confirm(site.now);
-        site.stored = Some(ExpiryTimeRecord::confirmed(site.now));
+        site.confirm(0);
         site.run(2 * ROUND);
         site.check(1, Plausible, 0);
         site.check(2, Leapt, ROUND);
@@ -314,6 +369,60 @@ mod tests {
             site.run(2 * HOUR);
             site.check(1, Plausible, 0);
         }
+    }
+
+    #[test]
+    fn age_of_the_release_survives_restarts_and_follows_no_unconfirmed_clock() {
+        for error in [0, 2 * HOUR, 30 * DAY, 5 * YEAR] {
+            let mut site = Site::running();
+            site.run(DAY);
+            site.stay_off(0);
+            site.start(ahead(error));
+            site.start(ahead(error));
+            site.run(2 * DAY);
+            site.check_release_age(3 * DAY + HOUR);
+        }
+    }
+
+    #[test]
+    fn confirmed_time_counts_only_from_the_first_start_of_the_release() {
+        let mut site = Site::running();
+        site.write_as_previous_release();
+        site.stay_off(YEAR);
+        site.start(Some(0));
+        site.confirm(0);
+        site.run(DAY);
+        site.check_release_age(DAY);
+        site.stay_off(8 * DAY);
+        site.start(Some(0));
+        site.confirm(0);
+        site.stay_off(0);
+        site.start(Some(0));
+        site.check_release_age(9 * DAY);
+    }
+
+    #[test]
+    fn previous_release_resets_the_age_at_all_members() {
+        let mut site = Site::running();
+        site.start(Some(0));
+        site.run(6 * DAY);
+        // A member of the previous release has written the record.
+        site.write_as_previous_release();
+        site.members[0].0.on_stored(site.stored, Some(site.now));
+        site.stored = site.members[0].0.record_to_store();
+        site.run(DAY);
+        site.check_release_age(DAY);
+
+        // Only one member has seen it in the routing table.
+        site.members[1].0.delay_sole_since(u64::MAX, Some(site.now));
+        site.run(2 * HOUR);
+        site.check_release_age(2 * HOUR);
+
+        // All were rolled back.
+        site.stay_off(DAY);
+        site.write_as_previous_release();
+        site.start(Some(0));
+        site.check_release_age(0);
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! members. It is read at every format level, since 0.3.0 ignores it.
 
 mod clock;
+mod sole_release;
 
 use std::time::{Duration, Instant};
 
@@ -112,10 +113,20 @@ impl JobContext {
         let wall = wall_clock()
             .ok_or_else(|| ControlError::refused("the server's clock is not set; set it first"))?;
         let _writing = self.expiry_time_keeper.writing.lock().await;
-        let record = ExpiryTimeRecord::confirmed(wall);
+        let record = ExpiryTimeRecord::confirmed(wall, self.update_expiry_clock(|_, _| {}));
         self.store_expiry_time(record).await?;
         self.update_expiry_clock(|clock, _| clock.confirm(wall));
         Ok(())
+    }
+
+    /// For how long only this release has used the store. Downtime counts only if the clock was confirmed after it.
+    pub fn sole_release_age(&self) -> Duration {
+        Duration::from_millis(self.update_expiry_clock(|_, _| {}).map_or(0, |clock| clock.sole_release_age()))
+    }
+
+    /// Counts [`Self::sole_release_age`] from now on, because an earlier release is running.
+    pub fn reset_sole_release_age(&self) {
+        self.update_expiry_clock(|clock, wall| clock.delay_sole_since(u64::MAX, wall));
     }
 
     /// Stores a leap of the clock, if there is one. Otherwise the next start would take it for downtime.

@@ -10,7 +10,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::limits::{DRAIN_POLL_INTERVAL, MOVE_TIMEOUT, PEER_DRAIN_TIMEOUT, SHUTDOWN_TIMEOUT, STOP_RECORD_TIMEOUT};
+use crate::limits::{
+    DRAIN_POLL_INTERVAL, MOVE_TIMEOUT, PEER_DRAIN_TIMEOUT, SHUTDOWN_TIMEOUT, STOP_RECORD_TIMEOUT,
+};
 use crate::wiring::{self, OpsHttpServer};
 
 /// The parts to be stopped.

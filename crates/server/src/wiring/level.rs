@@ -38,7 +38,7 @@ pub(crate) async fn read_level(store: &Store) -> Result<FormatLevel, ServeError>
     if level < FormatLevel::NEWEST {
         tracing::info!(
             format_level = level.number(),
-            "the upgrade is not finished; run `stentor cluster upgrade finish` to enable the new features"
+            "the upgrade is not finished, so some new features wait; see `stentor cluster upgrade status`"
         );
     }
     Ok(level)

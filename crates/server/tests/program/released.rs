@@ -53,7 +53,11 @@ fn backup_of_the_last_release_is_used() {
 
 /// A server on the store of `f7c30a5` or a later release, and the receiver of its webhook.
 pub(crate) fn on_data_of(release: &str) -> (CheckedServer, MockService) {
-    let server = CheckedServer::start(&[]);
+    with_data_of(CheckedServer::start(&[]), release)
+}
+
+/// Restarts a server as [`on_data_of`] starts one.
+pub(crate) fn with_data_of(server: CheckedServer, release: &str) -> (CheckedServer, MockService) {
     let receiver = MockService::start();
     receiver.respond_always(200, "");
     let secret = STANDARD.encode([1; 32]);

@@ -1,21 +1,26 @@
-//! A single server on a store of an earlier format level: its first start, and `stentor cluster upgrade finish`.
+//! A single server on a store of an earlier format level: its first start, and the end of the upgrade.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 use serde_json::json;
 
+use stentor_admin::AdminContext;
 use stentor_testkit::checked::{CheckedServer, address, wait_for};
 use stentor_testkit::client::TestClient;
 use stentor_testkit::metrics::values;
 
+use crate::clocks::FakeClock;
+use crate::domains::{assert_fails, assert_succeeds, change_file, stop};
 use crate::import::exported;
-use crate::released::{golden, on_data_of};
+use crate::released::{golden, on_data_of, with_data_of};
 
 const PREVIOUS: u8 = 7;
 const NEWEST: u8 = 8;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
+const NO_BACKUPS: &str = "backups.enabled = false";
 const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
 
 /// Checks the format level everywhere that it is reported or stored. Returns a backup.
@@ -46,7 +51,7 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     has_level(&server, NEWEST);
     let server = server.kill_and_unpack(&golden("2da2d77/fjall.tar.gz"));
     assert_eq!(raises_in_log(&server), 1);
-    assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade finish")));
+    assert!(server.log().iter().any(|line| line.contains("stentor cluster upgrade status")));
     // Nothing of the levels 2 to 7 waits for `finish`.
     server.ensure_account("new@example.org");
     for command in [
@@ -75,6 +80,109 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     has_level(&server, PREVIOUS);
     server.signal(Signal::TERM);
     assert_eq!(server.wait_for_exit(), Some(0));
+}
+
+/// The days until the upgrade finishes by itself, by a clock that is `days_ahead`. `None` if it does not.
+fn days_until_finish(server: &CheckedServer, days_ahead: u64) -> Option<u64> {
+    let overview = server.run_json(&["overview"]);
+    let finishes_at = overview["upgrade"]["finishes_at"].as_str()?;
+    let half_days_from_now = |count: u64| AdminContext::timestamp(AdminContext::now() + count * 43_200_000);
+    (0..).find(|days| finishes_at < &*half_days_from_now(2 * (days_ahead + days) + 1))
+}
+
+fn confirm_time(clock: &FakeClock, server: CheckedServer, days_ahead: i32) -> CheckedServer {
+    let server = clock.restart(server, days_ahead);
+    assert_succeeds(&server, "clock confirm");
+    server
+}
+
+fn wait_for_finish(server: &CheckedServer) {
+    let is_done = |entry: &serde_json::Value| {
+        entry["operation"] == "cluster.upgrade.finish"
+            && entry["by"] == "server"
+            && entry["outcome"] == "done"
+    };
+    wait_for("the upgrade finishes", || {
+        let audit = server.run_json(&["audit"]);
+        audit.get("entries").unwrap_or(&audit).as_array().unwrap().iter().any(is_done)
+    });
+}
+
+fn backups_before_upgrade(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.to_string_lossy().ends_with("-before-upgrade")).collect()
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn upgrade_finishes_after_a_week_and_a_backup_that_stays() {
+    let (clock, console) = FakeClock::start_server();
+    change_file(&console.server, |text| {
+        text.replace(NO_BACKUPS, "backups = { folder = 'saved', keep_count = 1, reserve_bytes = 16_777_216 }")
+    });
+    let (server, _receiver) = with_data_of(console.server, "b306cb0");
+    assert_eq!(days_until_finish(&server, 0), Some(7));
+    let overview = String::from_utf8(server.command(&["overview"]).stdout).unwrap();
+    assert!(overview.contains("when the upgrade finishes by itself"), "{overview}");
+
+    let server = confirm_time(&clock, server, 6);
+    assert_eq!(days_until_finish(&server, 6), Some(1));
+    // A clock that nobody has confirmed: one that looks like downtime, and one that has leapt.
+    let server = clock.restart(server, 30);
+    assert_eq!(days_until_finish(&server, 30), Some(1));
+    let server = clock.restart(server, 2_000);
+    assert_eq!(days_until_finish(&server, 2_000), Some(1));
+    has_level(&server, PREVIOUS);
+    let of_newest_level = "user unrestrict cleo@example.org";
+    assert_fails(&server, of_newest_level, "needs format level");
+
+    let server = confirm_time(&clock, server, 8);
+    wait_for_finish(&server);
+    has_level(&server, NEWEST);
+    assert_succeeds(&server, of_newest_level);
+    assert_eq!(days_until_finish(&server, 8), None);
+
+    let folder = server.folder().join("data/saved");
+    for _ in 0..2 {
+        wait_for("a later backup", || server.command(&["backups", "create"]).status.success());
+    }
+    let [backup] = &backups_before_upgrade(&folder)[..] else { panic!("there is one") };
+    let outside = server.folder().join("before");
+    fs::rename(backup, &outside).unwrap();
+    let server = server.kill_and_restore(&outside);
+    has_level(&server, PREVIOUS);
+    assert_succeeds(&server, "user show cleo@example.org");
+    assert_eq!(days_until_finish(&server, 8), Some(7), "a restore begins the week anew");
+    stop(server);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn upgrade_waits_for_its_setting_and_its_backup() {
+    let (clock, console) = FakeClock::start_server();
+    let no_space = "reserve_bytes = 1_000_000_000_000_000";
+    change_file(&console.server, |text| format!("store.hold_upgrade = true\nbackups.{no_space}\n{text}"));
+    let (server, _receiver) = with_data_of(console.server, "b306cb0");
+    let server = confirm_time(&clock, server, 8);
+    let server = clock.restart(server, 8);
+    let job = |server: &CheckedServer| {
+        let jobs = server.run_json(&["overview"])["members"][0]["jobs"].clone();
+        jobs.as_array().unwrap().iter().find(|job| job["name"] == "upgrade").cloned().unwrap_or_default()
+    };
+    wait_for("a round", || job(&server)["ended"].is_string());
+    assert!(job(&server)["error"].is_null());
+    assert_eq!(days_until_finish(&server, 8), None);
+
+    change_file(&server, |text| text.replace("store.hold_upgrade = true", ""));
+    assert_succeeds(&server, "reload");
+    wait_for("the backup fails", || job(&server)["error"].to_string().contains("too full"));
+    has_level(&server, PREVIOUS);
+
+    change_file(&server, |text| text.replace(no_space, "reserve_bytes = 16_777_216"));
+    let server = clock.restart(server, 8);
+    wait_for_finish(&server);
+    assert_eq!(backups_before_upgrade(&server.folder().join("data")).len(), 1);
+    stop(server);
 }
 
 /// Earlier releases did not record in which rooms a person has written.

@@ -56,6 +56,7 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("host.upload.keep_after_deletion", "it needs the public port: the folder api/erasure"),
     ("web.uploads_bytes_max", "it needs the public port: concerns.rs"),
     ("backups.enabled", "it needs a backup: backups.rs"),
+    ("store.hold_upgrade", "it needs a store of the previous release: upgrade.rs"),
     ("backups.folder", "it needs a backup: backups.rs"),
     ("backups.keep_count", "it needs a backup: backups.rs"),
     ("backups.reserve_bytes", "it needs a backup: backups.rs"),

@@ -1,5 +1,7 @@
 //! The format level in a cluster. One member raises it in the store, and the others follow.
 
+mod job;
+
 use stentor_engine::FormatLevel;
 use stentor_jobs::members::{ClusterMemberAdminRequest, request_from_all_members};
 use stentor_runtime::RuntimeHandle;
