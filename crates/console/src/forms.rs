@@ -27,9 +27,6 @@ use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone};
 use crate::wording::error_text;
 use crate::{custom_output, generic_output, group_moves, selection, subjects, titles};
 
-/// The fields with which a form starts ticked, because they refuse what a person may not have noticed.
-const CAUTIOUS_FIELDS: [&str; 1] = ["only_leavers"];
-
 /// The response to showing or submitting a form.
 pub(crate) enum FormOutcome {
     Page(StatusCode, Box<ConsolePage>),
@@ -214,17 +211,7 @@ pub(crate) async fn show(
     if !may_run && request.query.contains(CHOSEN_FIELD) {
         return Err(cross_site_error());
     }
-    let mut values = selection::initial_values(request, entry).await?;
-    for field in entry.fields() {
-        if CAUTIOUS_FIELDS.contains(&field.name.as_str()) {
-            values.0.push((field.name, "true".to_owned()));
-        } else if field.name == "cause" && !values.contains("cause") {
-            // People leave together, and are suspended one by one.
-            let is_one = values.all("accounts").lines().count() <= 1;
-            values.0.push((field.name, if is_one { "suspended" } else { "left" }.to_owned()));
-        }
-    }
-    let values = &values;
+    let values = &selection::initial_values(request, entry).await?;
     let required: Vec<_> = entry.fields().into_iter().filter(|field| field.is_required).collect();
     let is_complete = required.iter().all(|field| !values.get(&field.name).is_empty());
     // Such an operation may read the whole store, or is in the audit log. So it waits for its button.

@@ -151,7 +151,7 @@ async fn add_non_leavers(
         among: accounts.to_vec(),
     };
     let mut table = TableCard::new("Not leavers: suspended or banned", &["Account", "State"], "");
-    table.remark = "They stay disabled while “Only leavers” is ticked.".to_owned();
+    table.remark = "They stay disabled. Enable each on its own page.".to_owned();
     for (jid, disabled) in request.call(&input).await?.disabled {
         if disabled.cause != Some(DisableCause::Left) {
             table.add(vec![accounts::link(&jid), accounts::disabled_cell(&disabled)], []);

@@ -40,6 +40,7 @@ const TITLE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("user.restore", "Restore accounts", "Restore"),
     ("user.set-groups", "Change the groups", "Save"),
     ("user.trash", "Delete accounts", "Delete"),
+    ("user.unban", "Lift a ban", "Lift the ban"),
     ("user.unrestrict", "Lift the restriction of accounts", "Lift the restriction"),
     ("welcome.change", "Welcome message", "Save"),
 ];

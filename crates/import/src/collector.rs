@@ -207,13 +207,7 @@ impl<'a> ImportCollector<'a> {
         // Older versions of ejabberd ban an account by such a password.
         let is_ban = password.starts_with("BANNED_ACCOUNT--");
         if is_ban {
-            self.add(
-                owner,
-                TransferRecord::Disabled {
-                    reason: password.splitn(3, "--").nth(2).map(Into::into),
-                    cause: None,
-                },
-            )?;
+            self.add(owner, TransferRecord::suspension(password.splitn(3, "--").nth(2).map(Into::into)))?;
         }
         let password = Some(password.to_owned()).filter(|password| !password.is_empty() && !is_ban);
         self.add(owner, TransferRecord::Credentials(TransferCredentials { keys: BTreeMap::new(), password }))
@@ -258,10 +252,7 @@ impl<'a> ImportCollector<'a> {
         if element.namespace() == BANNED {
             return self.add(
                 owner,
-                TransferRecord::Disabled {
-                    reason: element.child("reason", BANNED).map(ElementRef::text),
-                    cause: None,
-                },
+                TransferRecord::suspension(element.child("reason", BANNED).map(ElementRef::text)),
             );
         } else if element.is("storage", OLD_BOOKMARKS) {
             let mut rest = ElementBuilder::new("storage", OLD_BOOKMARKS);

@@ -80,7 +80,7 @@ fn piece_key<'a>(owner: &TransferOwner, record: &'a TransferRecord) -> (u8, &'a 
         TransferRecord::CardIsReplaced => (rank::CARD_IS_REPLACED, "", 0, single),
         TransferRecord::Message(_) => (rank::MESSAGES, "", 0, None),
         TransferRecord::Subject { .. } => (11, "", 0, single),
-        TransferRecord::Disabled { .. } => (13, "", 0, single),
+        TransferRecord::Disabled { cause, .. } => (13, "", 0, cause.clone().or(single)),
         TransferRecord::RemovedName(name) => (14, "", 0, Some(name.clone())),
         TransferRecord::Credentials(_) | TransferRecord::OccupantKey(_) | TransferRecord::Group(_) => {
             (rank::LAST, "", 0, single)

@@ -22,7 +22,8 @@ pub enum TransferRecord {
     Disabled {
         /// The reason, which its user sees.
         reason: Option<String>,
-        /// `left`, `suspended` or `banned`. Without it, an account with a reason is suspended, and another has left.
+        /// `left`, `suspended` or `banned`. Exports up to 0.5.0 omit it for a suspension with a reason, and for a leaver
+        /// without one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cause: Option<String>,
     },
@@ -156,6 +157,13 @@ pub enum TransferRecord {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         name: Option<String>,
     },
+}
+
+impl TransferRecord {
+    /// An account that another server has locked. Those do not say why, so it is suspended, which only `user enable` lifts.
+    pub fn suspension(reason: Option<String>) -> Self {
+        Self::Disabled { reason, cause: Some("suspended".to_owned()) }
+    }
 }
 
 /// The password of an account. `Debug` shows nothing of it.

@@ -12,7 +12,7 @@ use stentor_auth::{Credential, HashAlgorithm};
 use stentor_engine::{Collection, Effects, LogId, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{ACCOUNT, ROSTER, STATE};
 use stentor_entity_core::account_model::{
-    CREDENTIALS, DISABLED, DisableCause, DisabledRecord, REMOVED, ROLE,
+    CREDENTIALS, DISABLED, DisableCause, DisabledRecord, Disabling, REMOVED, ROLE,
 };
 use stentor_entity_core::admin_tasks::reports::OMITTED_REPORTS;
 use stentor_entity_core::archive::ArchiveIdCipher;
@@ -69,9 +69,15 @@ fn exported_state(record: &StoredRecord) -> Option<Vec<(u64, TransferRecord)>> {
     let exported = match &*record.key {
         DISABLED => {
             let disabled = DisabledRecord::recover(&record.value);
-            let is_default = disabled.cause() == DisableCause::default_for(disabled.reason.as_deref());
-            let cause = (!is_default).then(|| disabled.cause().name().to_owned());
-            vec![TransferRecord::Disabled { reason: disabled.reason.map(Into::into), cause }]
+            let mut disablings = vec![disabled.gravest()];
+            disablings.extend(disabled.disablings().iter().skip(1).cloned());
+            disablings.sort_by_key(|disabling| disabling.cause);
+            disablings.dedup_by_key(|disabling| disabling.cause);
+            let to_record = |disabling: Disabling| TransferRecord::Disabled {
+                reason: disabling.reason.map(Into::into),
+                cause: Some(disabling.cause.name().to_owned()),
+            };
+            disablings.into_iter().map(to_record).collect()
         }
         _ => {
             let mut exported: Vec<TransferRecord> =
@@ -166,8 +172,9 @@ impl Importer for User {
             (TransferRecord::Disabled { reason, cause }, _) => {
                 let reason = reason.as_deref();
                 let cause = cause.as_deref().and_then(DisableCause::from_name);
-                let cause = cause.unwrap_or(DisableCause::default_for(reason));
-                self.set_disabled(now, Some(DisabledRecord::new(now.unix, cause, reason, None)), effects);
+                let mut disabled = self.disabled_or_new(now);
+                disabled.add(Disabling::new(cause.unwrap_or(DisableCause::of_unnamed(reason)), reason));
+                self.set_disabled(now, Some(disabled), effects);
                 Ok(())
             }
             (TransferRecord::LastLogout { at, status }, _) => {

@@ -4,7 +4,8 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_entity_core::HostRules;
-use stentor_entity_core::protocol::accounts::RecheckRooms;
+use stentor_entity_core::account_model::DisableCause;
+use stentor_entity_core::protocol::accounts::{EnableIfAllowed, RecheckRooms};
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
@@ -50,6 +51,8 @@ pub(super) fn rules_name(scope: Option<&str>) -> &str {
 }
 
 /// Lift a ban. Removed data is not restored
+///
+/// An account that is also suspended, or whose person has left, stays disabled.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Unban {
@@ -76,8 +79,7 @@ impl Operation for Unban {
         let rules = hosts.domains.rules(rules_name(scope.as_deref()));
         let is_listed = rules.is_some_and(|rules| rules.banned.contains(jid.as_str()));
         if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
-            let warnings = Vec::from_iter(remaining_bans_warning(context, caller, &jid));
-            return Ok(Done { warnings, ..enabling::Enable { jid }.run(context, caller).await? });
+            return unban_account(context, caller, &jid).await;
         }
         let unban = |rules: &mut HostRules| {
             rules.banned.remove(jid.as_str());
@@ -102,6 +104,18 @@ impl Operation for Unban {
     fn format_output(&self, done: &Done) -> Vec<String> {
         std::iter::once("the ban is lifted".to_owned()).chain(done.warnings.iter().cloned()).collect()
     }
+}
+
+/// Lifts the ban of an account of this server. It may stay disabled for another cause.
+async fn unban_account(context: &AdminContext, caller: &Caller, jid: &BareJid) -> OperationResult {
+    let record = context.disabled_record(jid).await?;
+    // The account itself refuses if it is missing or deleted.
+    if record.is_none_or(|record| record.has_cause(DisableCause::Banned) || record.deletion.is_some()) {
+        context.send_request(jid, EnableIfAllowed { only_leaver: false, only_ban: true }).await?;
+    }
+    let mut warnings = enabling::remaining_causes(context, jid).await?;
+    warnings.extend(remaining_bans_warning(context, caller, jid));
+    Ok(Done { done: true, warnings })
 }
 
 /// The warning for an account of this server that the moderators of other domains have banned.

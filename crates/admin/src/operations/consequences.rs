@@ -24,10 +24,6 @@ pub struct Consequence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConsequenceKind {
-    /// A banned account is enabled.
-    BanEnds,
-    /// A suspended account is enabled.
-    SuspensionEnds,
     /// The person leaves their last restricted group, and keeps the restriction.
     RestrictionStays,
     /// Somebody who had no restriction joins a restricted group.
@@ -44,8 +40,6 @@ impl ConsequenceKind {
         match self {
             Self::RestrictionStays => "the restriction stays",
             Self::RestrictionBegins => "a restriction begins",
-            Self::BanEnds => "the ban ends",
-            Self::SuspensionEnds => "the suspension ends",
             Self::LeaverReturns => "the account is enabled",
             Self::MatchedByName => "matched by name alone",
         }

@@ -1,25 +1,25 @@
-//! `stentor user enable` and `enable-many`, and what it means to enable many people at once.
+//! `stentor user enable` and `enable-many`. Each lifts some causes of a disabling, and leaves the others.
+
+use std::fmt;
 
 use clap::Args;
-use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_entity_core::account_model::DisabledRecord;
+use stentor_entity_core::account_model::{DisabledRecord, Disabling};
 use stentor_entity_core::protocol::accounts::{EnableAccount, EnableIfAllowed};
-use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
 
-use super::consequences::{Consequence, ConsequenceKind, check_warnings, warnings_of};
 use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause};
-use crate::limits::WALK_PAGE_SIZE;
 use crate::{
-    AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Done, Operation, OperationEffect,
-    OperationMetadata, OperationResult, OperationTarget,
+    AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
+    OperationResult, OperationTarget,
 };
 
-/// Enable a disabled account again
+/// Enable an account that is suspended, or whose person has left
+///
+/// A ban stays until `stentor user unban` lifts it.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Enable {
@@ -42,36 +42,49 @@ impl Operation for Enable {
         {
             caller.require_administrator("enabling an account that its login provider has disabled")?;
         }
+        let before = context.disabled_record(&self.jid).await?;
+        if let Some(record) = before.filter(|record| record.deletion.is_none())
+            && let [only] = record.disablings()
+            && only.cause == DisableCause::Banned.into()
+        {
+            return Err(ControlError::conflict(stays_disabled(&self.jid, only)));
+        }
         // The provider can disable the account after that check, so the account repeats it.
         if caller.role < AdminRole::Administer {
-            context.send_request(&self.jid, EnableIfAllowed { only_leaver: false }).await?;
+            context.send_request(&self.jid, EnableIfAllowed { only_leaver: false, only_ban: false }).await?;
         } else {
             context.send_request(&self.jid, EnableAccount {}).await?;
         }
-        Done::OK
+        Ok(Done { done: true, warnings: remaining_causes(context, &self.jid).await? })
     }
 
-    fn format_output(&self, _: &Done) -> Vec<String> {
-        vec!["the account is enabled".to_owned()]
+    fn format_output(&self, done: &Done) -> Vec<String> {
+        if done.warnings.is_empty() {
+            vec!["the account is enabled".to_owned()]
+        } else {
+            done.warnings.clone()
+        }
     }
 }
 
-/// Enable several disabled accounts
+/// Enable several accounts whose people have left
 ///
-/// An account that its login provider has disabled is skipped. Enable it by itself.
+/// Accounts that are also suspended, banned or disabled by their login provider stay so, and are reported as skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnableMany {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
-    /// Enable only people who have left, and skip those who are suspended or banned
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Has no effect: only leaving is lifted
+    #[arg(long, hide = true)]
+    #[serde(default, skip_serializing)]
+    #[schemars(extend("deprecated" = true))]
     pub only_leavers: bool,
-    /// Change nothing if there is a warning, such as a suspension that ends
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Has no effect: there are no warnings
+    #[arg(long, hide = true)]
+    #[serde(default, skip_serializing)]
+    #[schemars(extend("deprecated" = true))]
     pub stop_on_warning: bool,
 }
 
@@ -88,15 +101,8 @@ impl Operation for EnableMany {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
-        let mut warnings = Vec::new();
-        if !self.only_leavers {
-            let disabled = disabled_by_operators(context, &batch.accounts).await?;
-            warnings =
-                warnings_of(&consequences(disabled.iter().map(|(account, record)| (*account, record))));
-        }
-        check_warnings(self.stop_on_warning, &warnings)?;
-        batch.step(|account| enable_among_many(context, account, self.only_leavers)).await?;
-        batch.finish(warnings)
+        batch.step(|account| enable_leaver(context, account)).await?;
+        batch.finish(Vec::new())
     }
 
     fn format_output(&self, report: &AccountBatchReport) -> Vec<String> {
@@ -108,79 +114,46 @@ impl Operation for EnableMany {
     }
 }
 
-/// Those of these accounts that an operator has disabled and not deleted, each with its record.
-async fn disabled_by_operators<'a>(
-    context: &AdminContext,
-    accounts: &'a [AccountJid],
-) -> OperationResult<Vec<(&'a BareJid, DisabledRecord)>> {
-    let mut disabled = Vec::new();
-    for batch in accounts.chunks(WALK_PAGE_SIZE) {
-        let records = try_join_all(batch.iter().map(|account| context.disabled_record(account))).await?;
-        for (account, record) in batch.iter().zip(records) {
-            if let Some(record) = record
-                && record.by.is_none()
-                && record.deletion.is_none()
-            {
-                disabled.push((&account.0, record));
-            }
-        }
+/// Lifts an account's leaving. Fails if it stays disabled for another cause.
+pub(super) async fn enable_leaver(context: &AdminContext, account: AccountJid) -> OperationResult<()> {
+    let mut record = context.disabled_record(&account).await?.unwrap_or_else(|| DisabledRecord::new(0));
+    let has_left = record.lift(|disabling| disabling.operator_cause() == Some(DisableCause::Left.into()));
+    // The account itself refuses if it is deleted.
+    let remaining = if record.deletion.is_some() { None } else { record.disablings().first() };
+    if has_left || remaining.is_none() {
+        context.send_request(&account, EnableIfAllowed { only_leaver: true, only_ban: false }).await?;
     }
-    Ok(disabled)
+    match remaining {
+        None => Ok(()),
+        Some(disabling) if disabling.by.is_some() => {
+            Err(ControlError::forbidden(stays_disabled("it", disabling)))
+        }
+        Some(disabling) => Err(ControlError::conflict(stays_disabled("it", disabling))),
+    }
 }
 
-/// The consequences of enabling these accounts: one with a warning for each reason of a ban or a suspension, and then one for
-/// all leavers.
-pub(super) fn consequences<'a>(
-    accounts: impl IntoIterator<Item = (&'a BareJid, &'a DisabledRecord)>,
-) -> Vec<Consequence> {
-    let accounts: Vec<_> = accounts.into_iter().collect();
-    let with_cause =
-        |cause: DisableCause| accounts.iter().filter(move |(_, record)| record.cause() == cause.into());
-    let mut all = Vec::new();
-    for (cause, kind) in [
-        (DisableCause::Banned, ConsequenceKind::BanEnds),
-        (DisableCause::Suspended, ConsequenceKind::SuspensionEnds),
-    ] {
-        let by_reason = with_cause(cause)
-            .map(|(account, record)| (record.reason.as_deref().map(Into::into), account.to_string()));
-        for cohort in
-            Consequence::new(kind, by_reason).into_iter().flat_map(|consequence| consequence.cohorts)
-        {
-            let warning = format!(
-                "this enables who was {}: {}",
-                cause.describe(cohort.label.as_deref()),
-                summarize_names(&cohort.people)
-            );
-            all.push(Consequence { kind, warning: Some(warning), cohorts: vec![cohort] });
-        }
-    }
-    let leavers = with_cause(DisableCause::Left).map(|(account, _)| (None, account.to_string()));
-    all.extend(Consequence::new(ConsequenceKind::LeaverReturns, leavers));
-    all
+/// A sentence for each cause for which an account is still disabled.
+pub(super) async fn remaining_causes(
+    context: &AdminContext,
+    account: &BareJid,
+) -> OperationResult<Vec<String>> {
+    let record = context.disabled_record(account).await?;
+    let disablings = record.iter().flat_map(DisabledRecord::disablings);
+    Ok(disablings.map(|disabling| stays_disabled(account, disabling)).collect())
 }
 
-/// Enables an account as one of many. That never overrules a login provider, which may have given the name to another person.
-pub(super) async fn enable_among_many(
-    context: &AdminContext,
-    account: AccountJid,
-    only_leaver: bool,
-) -> OperationResult<()> {
-    // The account checks this again, for a suspension that begins meanwhile. An account on a member of 0.4.0 does not.
-    if only_leaver
-        && let Some(record) = context.disabled_record(&account).await?
-        && let cause @ (DisableCause::Suspended | DisableCause::Banned) = record.cause().into()
-    {
-        return Err(ControlError::conflict(format!(
-            "it is {}, and stays so; you can enable it by itself",
-            cause.describe(record.reason.as_deref())
-        )));
-    }
-    match context.send_request(&account, EnableIfAllowed { only_leaver }).await {
-        Err(error) if error.kind == ControlErrorKind::Forbidden => Err(ControlError {
-            message: "its login provider has disabled it; an administrator can enable it by itself"
-                .to_owned(),
-            ..error
-        }),
-        result => result,
+/// Says that an account stays disabled for this cause, and what lifts it.
+fn stays_disabled(account: impl fmt::Display, disabling: &Disabling) -> String {
+    let cause = DisableCause::from(disabling.cause);
+    let why = cause.describe(disabling.reason.as_deref());
+    match cause {
+        _ if disabling.by.is_some() => {
+            format!(
+                "{account} stays disabled by its login provider; an administrator can enable it by itself"
+            )
+        }
+        DisableCause::Left => format!("{account} stays disabled ({why}) until you enable it"),
+        DisableCause::Suspended => format!("{account} is {why}, and stays so; you can enable it by itself"),
+        DisableCause::Banned => format!("{account} is {why}, and stays so until you lift the ban"),
     }
 }

@@ -153,7 +153,7 @@ pub struct DisableMany {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
-    /// Why: the people have left, are suspended or are banned. A later disabling never lowers this [default: suspended with a reason, otherwise left]
+    /// Why: the people have left, are suspended or are banned. Each cause is lifted by itself [default: left]
     #[arg(long)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
@@ -185,8 +185,8 @@ impl Operation for DisableMany {
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
-        let disable =
-            |jid| users::Disable { jid, cause: self.cause, reason: self.reason.clone(), force: false };
+        let cause = self.cause.or(Some(DisableCause::Left));
+        let disable = |jid| users::Disable { jid, cause, reason: self.reason.clone(), force: false };
         batch.step(|jid| disable(jid).run(context, caller)).await?;
         batch.finish(Vec::new())
     }

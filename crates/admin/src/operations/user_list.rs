@@ -377,19 +377,44 @@ pub struct UserDetails {
 pub struct DisabledEntry {
     /// The seconds since it was disabled.
     pub age_seconds: u64,
-    /// Whether the person has left, is suspended or is banned. A server of 0.4.0 omits it.
+    /// Whether the person has left, is suspended or is banned: the gravest cause. A server of 0.4.0 omits it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
     /// The reason, if one was given.
     pub reason: Option<String>,
+    /// The further causes, which remain when that one is lifted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<FurtherDisabling>,
+}
+
+/// A further cause for which an account is disabled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FurtherDisabling {
+    /// The cause.
+    pub cause: DisableCause,
+    /// Its reason, if one was given.
+    pub reason: Option<String>,
+}
+
+impl DisabledEntry {
+    /// Each further cause with its reason, such as `suspended for “spam”`.
+    pub fn describe_others(&self) -> impl Iterator<Item = String> {
+        self.others.iter().map(|other| other.cause.describe(other.reason.as_deref()))
+    }
 }
 
 impl From<DisabledRecord> for DisabledEntry {
     fn from(record: DisabledRecord) -> Self {
+        let gravest = record.gravest();
+        let others = record.disablings().iter().skip(1).map(|other| FurtherDisabling {
+            cause: other.cause.into(),
+            reason: other.reason.as_deref().map(Into::into),
+        });
         Self {
             age_seconds: age(record.since),
-            cause: Some(record.cause().into()),
-            reason: record.reason.map(Into::into),
+            cause: Some(gravest.cause.into()),
+            reason: gravest.reason.map(Into::into),
+            others: others.collect(),
         }
     }
 }
@@ -448,6 +473,7 @@ impl Operation for ShowAccount {
             let why = disabled.reason.iter().map(|reason| format!(": {reason}")).collect::<String>();
             lines.push(format!("disabled:          {} ago{why}", duration(disabled.age_seconds)));
             lines.extend(disabled.cause.map(|cause| format!("cause:             {cause}")));
+            lines.extend(disabled.describe_others().map(|other| format!("also:              {other}")));
         }
         if user.keeps_restriction {
             lines.push("restricted:        by a former group".to_owned());

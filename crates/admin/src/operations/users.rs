@@ -158,7 +158,7 @@ pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> Ope
 pub struct Disable {
     /// The account's address
     pub jid: AccountJid,
-    /// Why: the person has left, is suspended or is banned. A later disabling never lowers this [default: suspended with a reason, otherwise left]
+    /// Why: the person has left, is suspended or is banned. Each cause is lifted by itself [default: suspended]
     #[arg(long)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
@@ -184,7 +184,8 @@ impl Operation for Disable {
         let _guard = context
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), self.force)
             .await?;
-        let request = accounts::DisableAccount { reason: self.reason, cause: self.cause.map(Into::into) };
+        let cause = self.cause.unwrap_or(DisableCause::Suspended);
+        let request = accounts::DisableAccount { reason: self.reason, cause: Some(cause.into()) };
         context.send_request(&self.jid, request).await?;
         Done::OK
     }

@@ -53,7 +53,6 @@ const LEGACY_FORMATS: &[LegacyFormat] = &[
     plain("user.add", "user-add", Done),
     plain("user.passwd", "user-passwd", Done),
     plain("user.disable", "user-disable", Done),
-    plain("user.enable", "user-enable", Done),
     plain("user.remove", "user-remove", Done),
     plain("user.befriend", "user-befriend", Done),
     plain("user.list", "user-list", Under("users")),

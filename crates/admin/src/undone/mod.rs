@@ -11,7 +11,7 @@ use std::io::BufRead;
 
 use serde::Serialize;
 use stentor_entity_core::HostRules;
-use stentor_entity_core::account_model::{DisableCause, DisabledRecord};
+use stentor_entity_core::account_model::{DisableCause, DisabledRecord, Disabling};
 use stentor_store::RestoreError;
 
 use crate::operations::ban::Ban;
@@ -100,14 +100,15 @@ impl BackupComparison<'_> {
 
     /// A login provider disables its accounts again by itself.
     fn disablings(&self) -> Vec<RepeatCommand> {
-        let cause = |record: &DisabledRecord| (!record.is_only_deleted()).then(|| record.cause());
         let mut commands = Vec::new();
         for (address, record) in self.disabled_accounts() {
             let earlier = self.earlier.disabled.get(address);
-            if record.by.is_none() && cause(record) > earlier.and_then(cause) {
-                let mut options = vec![format!("--cause={}", record.cause().name())];
-                options.extend(record.reason.as_ref().map(|reason| format!("--reason={reason}")));
-                commands.push(command("user disable", options, &[address]));
+            for Disabling { cause, reason, by } in record.disablings() {
+                if by.is_none() && earlier.is_none_or(|earlier| !earlier.has_cause(*cause)) {
+                    let mut options = vec![format!("--cause={}", cause.name())];
+                    options.extend(reason.as_ref().map(|reason| format!("--reason={reason}")));
+                    commands.push(command("user disable", options, &[address]));
+                }
             }
             if record.deletion.is_some() && earlier.is_none_or(|earlier| earlier.deletion.is_none()) {
                 commands.push(command("user trash", Vec::new(), &[address]));
@@ -147,7 +148,7 @@ impl BackupComparison<'_> {
     /// Adds the bans that the later backup still has. Each removes again what its address had sent.
     fn add_bans(&self, undone: &mut UndoneSanctions) {
         for (address, record) in self.disabled_accounts() {
-            if record.cause() == DisableCause::Banned {
+            if record.has_cause(DisableCause::Banned) {
                 let calls = self.calls_since(self.later.ban_commands.get(address));
                 undone.commands.extend(calls.map(|call| ban(address, call.domain.as_deref(), &call.detail)));
             }

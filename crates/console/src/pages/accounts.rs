@@ -5,8 +5,8 @@ use stentor_admin::operations::contacts::{self, AddressEntry};
 use stentor_admin::operations::user_list::{self, DisabledEntry, UserDetails};
 use stentor_admin::operations::user_trash::{self, DeletedAccount};
 use stentor_admin::operations::{
-    administrators, archives, ban, devices, files, invitations, memberships, nodes, password_reset, profiles,
-    push, restrictions, sessions, sheet, trace, user_export, users,
+    administrators, archives, ban, ban_list, devices, files, invitations, memberships, nodes, password_reset,
+    profiles, push, restrictions, sessions, sheet, trace, user_export, users,
 };
 use stentor_admin::operations::{enabling, group_moves, user_groups, user_onboarding};
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
@@ -174,14 +174,12 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
     let is_disabled = user.disabled.is_some();
     page.state = Some(state(user.disabled.as_ref(), !user.sessions.is_empty()).with_note(""));
     if let Some(disabled) = &user.disabled {
-        let reason = disabled
-            .reason
-            .as_deref()
-            .map(|reason| format!("Reason: {}", sentence(reason)))
-            .unwrap_or_default();
+        let mut sentences =
+            Vec::from_iter(disabled.reason.as_deref().map(|reason| format!("Reason: {}", sentence(reason))));
+        sentences.extend(disabled.describe_others().map(|other| format!("Also {other}.")));
         page.add(NoticeBox {
             lead: format!("Disabled {}.", ago(disabled.age_seconds)),
-            ..NoticeBox::new(StatusTone::Bad, reason)
+            ..NoticeBox::new(StatusTone::Bad, sentences.join(" "))
         });
     }
     if !may_change {
@@ -193,11 +191,18 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
     } else {
         None
     };
-    let switch = if is_disabled {
+    let mut causes = Vec::new();
+    if let Some(disabled) = &user.disabled {
+        causes.extend(disabled.cause);
+        causes.extend(disabled.others.iter().map(|other| other.cause));
+    }
+    let switch = if causes.iter().any(|cause| *cause != DisableCause::Banned) {
         action("Enable", &enabling::Enable::METADATA)
     } else {
         action("Disable", &users::Disable::METADATA)
     };
+    let is_banned = causes.contains(&DisableCause::Banned);
+    let unban = if is_banned { action("Lift the ban", &ban_list::Unban::METADATA) } else { None };
     let delete = if request.undo_delete_days() > 0 {
         request.action(
             "Delete",
@@ -211,7 +216,7 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
             &[("jid", jid), (CHOSEN_FIELD, "yes"), ("_next", ACCOUNTS)],
         )
     };
-    page.set_actions([reset.map(PageLink::main), switch, action("Ban", &ban::Ban::METADATA), delete]);
+    page.set_actions([reset.map(PageLink::main), unban, switch, action("Ban", &ban::Ban::METADATA), delete]);
 }
 
 /// Adds the state of a deleted account, and the buttons that restore or erase it.

@@ -2,27 +2,48 @@
 
 use crate::stored;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 
 /// The key of the record, in the collection `state`. An account without it is enabled.
 pub const DISABLED: &str = "disabled";
 
-/// When and why the account was disabled.
+/// What a person is told about an account that is deleted, and can still be restored.
+pub const DELETED_REASON: &str = "the account was deleted";
+
+/// When and why the account was disabled. Its causes and its deletion are independent: each is lifted by itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "StoredDisabledRecord", into = "StoredDisabledRecord")]
 pub struct DisabledRecord {
-    v: u8,
     /// Milliseconds since 1970 UTC.
     pub since: u64,
+    /// Operators' come first, and the gravest of them first. A login provider has at most one.
+    disablings: Vec<Disabling>,
+    /// Set if the account is deleted, and can still be restored.
+    pub deletion: Option<PendingDeletion>,
+}
+
+/// One cause for which an account is disabled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disabling {
+    /// The cause.
+    pub cause: DisableCause,
     /// The reason that the person is shown.
     pub reason: Option<Box<str>>,
-    /// See [`Self::cause`]. 0.4.0 does not store it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    cause: Option<DisableCause>,
     /// `None` for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<DisabledBy>,
-    /// Set if the account is deleted, and can still be restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deletion: Option<PendingDeletion>,
+}
+
+impl Disabling {
+    /// An operator's disabling.
+    pub fn new(cause: DisableCause, reason: Option<&str>) -> Self {
+        Self { cause, reason: reason.map(Into::into), by: None }
+    }
+
+    /// Its cause, unless it is a login provider's.
+    pub fn operator_cause(&self) -> Option<DisableCause> {
+        self.by.is_none().then_some(self.cause)
+    }
 }
 
 /// Why an account is disabled, from the mildest cause to the gravest.
@@ -38,8 +59,8 @@ pub enum DisableCause {
 }
 
 impl DisableCause {
-    /// The cause of a disabling that names none.
-    pub fn default_for(reason: Option<&str>) -> Self {
+    /// The cause that a record of 0.4.0 or an export of 0.5.0 stands for if it names none.
+    pub fn of_unnamed(reason: Option<&str>) -> Self {
         if reason.is_some() { Self::Suspended } else { Self::Left }
     }
 
@@ -65,8 +86,6 @@ pub struct PendingDeletion {
     pub at: u64,
     /// When the account is erased. It is fixed at the deletion, so that no later setting shortens the promised time.
     pub erase_at: u64,
-    /// True if the account is also disabled for another reason, and so stays disabled when it is restored.
-    pub stays_disabled: bool,
 }
 
 /// The reason for which a login provider has disabled an account.
@@ -80,50 +99,120 @@ pub enum DisabledBy {
 }
 
 impl DisabledRecord {
-    /// The record of an account that has been disabled since the time `since`.
-    pub fn new(since: u64, cause: DisableCause, reason: Option<&str>, by: Option<DisabledBy>) -> Self {
-        Self { v: 1, since, reason: reason.map(Into::into), cause: Some(cause), by, deletion: None }
+    /// A record that has no cause yet.
+    pub fn new(since: u64) -> Self {
+        Self { since, disablings: Vec::new(), deletion: None }
     }
 
-    /// Why the account is disabled. 0.4.0 has stored a ban without a reason as it has stored a leaver.
-    pub fn cause(&self) -> DisableCause {
-        match (self.cause, self.by) {
-            (Some(cause), _) => cause,
-            (None, Some(_)) => DisableCause::Suspended,
-            (None, None) if self.is_only_deleted() => DisableCause::Left,
-            (None, None) => DisableCause::default_for(self.reason.as_deref()),
-        }
+    /// Its causes: those of operators from the gravest down, and then that of a login provider.
+    pub fn disablings(&self) -> &[Disabling] {
+        &self.disablings
     }
 
-    /// True if the account is disabled only because it is deleted.
-    pub fn is_only_deleted(&self) -> bool {
-        self.deletion.is_some_and(|deletion| !deletion.stays_disabled)
+    /// The disabling that lists show. An account that is only deleted counts as a leaver.
+    pub fn gravest(&self) -> Disabling {
+        let deleted = || Disabling::new(DisableCause::Left, Some(DELETED_REASON));
+        self.disablings.first().cloned().unwrap_or_else(deleted)
     }
 
-    /// The record after the account is disabled again, with the record `later`. It has the graver cause, and the later
-    /// reason if there is one. A reason for leaving does not replace that of a suspension or a ban.
-    pub fn merged_with(&self, later: Self) -> Self {
-        let deletion = self.deletion.map(|deletion| PendingDeletion { stays_disabled: true, ..deletion });
-        let mut merged = Self { since: self.since, deletion, ..later };
-        if self.is_only_deleted() {
-            return merged;
-        }
-        let is_only_leaving = merged.cause() == DisableCause::Left && self.cause() > DisableCause::Left;
-        if merged.reason.is_none() || is_only_leaving {
-            merged.reason.clone_from(&self.reason);
-        }
-        merged.cause = Some(merged.cause().max(self.cause()));
-        merged
+    /// True if an operator has disabled the account for this cause.
+    pub fn has_cause(&self, cause: DisableCause) -> bool {
+        self.disablings.iter().any(|disabling| disabling.operator_cause() == Some(cause))
     }
 
-    /// True if a login provider can enable the account. It cannot restore a deleted one.
+    /// Why the login provider has disabled the account, if it has.
+    pub fn provider_cause(&self) -> Option<DisabledBy> {
+        self.disablings.last()?.by
+    }
+
+    /// True if only its login provider keeps the account disabled.
     pub fn is_by_provider(&self) -> bool {
-        self.by.is_some() && self.deletion.is_none()
+        self.deletion.is_none() && self.disablings.iter().all(|disabling| disabling.by.is_some())
+    }
+
+    /// Adds a cause. If the record has it already, only a new reason changes it.
+    pub fn add(&mut self, mut disabling: Disabling) {
+        let cause = disabling.operator_cause();
+        if let Some(earlier) = self.disablings.extract_if(.., |other| other.operator_cause() == cause).next()
+        {
+            disabling.reason = disabling.reason.or(earlier.reason);
+        }
+        self.disablings.push(disabling);
+        self.disablings.sort_by_key(|disabling| Reverse(disabling.operator_cause()));
+    }
+
+    /// Removes the selected causes. Returns false if it had none of them.
+    pub fn lift(&mut self, is_lifted: impl Fn(&Disabling) -> bool) -> bool {
+        self.disablings.extract_if(.., |disabling| is_lifted(disabling)).count() > 0
+    }
+
+    /// True if nothing disables the account any more.
+    pub fn is_empty(&self) -> bool {
+        self.disablings.is_empty() && self.deletion.is_none()
     }
 
     /// Reads the record. The account is suspended if the record cannot be read.
     pub fn recover(value: &[u8]) -> Self {
-        stored::decode(value).unwrap_or(Self::new(0, DisableCause::Suspended, None, None))
+        stored::decode(value).unwrap_or_else(|| Self {
+            disablings: vec![Disabling::new(DisableCause::Suspended, None)],
+            ..Self::new(0)
+        })
+    }
+}
+
+/// The stored form. It has the gravest cause where each release reads it, so it needs no format level.
+#[derive(Serialize, Deserialize)]
+struct StoredDisabledRecord {
+    v: u8,
+    since: u64,
+    reason: Option<Box<str>>,
+    /// 0.4.0 does not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cause: Option<DisableCause>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    by: Option<DisabledBy>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    deletion: Option<StoredDeletion>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    others: Vec<Disabling>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredDeletion {
+    #[serde(flatten)]
+    pending: PendingDeletion,
+    /// False if the record's cause only stands for the deletion.
+    stays_disabled: bool,
+}
+
+impl From<StoredDisabledRecord> for DisabledRecord {
+    fn from(stored: StoredDisabledRecord) -> Self {
+        let StoredDisabledRecord { since, reason, cause, by, deletion, others: mut disablings, .. } = stored;
+        if deletion.as_ref().is_none_or(|deletion| deletion.stays_disabled) {
+            let cause = match (cause, by) {
+                (Some(cause), _) => cause,
+                (None, Some(_)) => DisableCause::Suspended,
+                (None, None) => DisableCause::of_unnamed(reason.as_deref()),
+            };
+            disablings.insert(0, Disabling { cause, reason, by });
+        }
+        Self { since, disablings, deletion: deletion.map(|deletion| deletion.pending) }
+    }
+}
+
+impl From<DisabledRecord> for StoredDisabledRecord {
+    fn from(record: DisabledRecord) -> Self {
+        let Disabling { cause, reason, by } = record.gravest();
+        let stays_disabled = !record.disablings.is_empty();
+        Self {
+            v: 1,
+            since: record.since,
+            reason,
+            cause: Some(cause),
+            by,
+            deletion: record.deletion.map(|pending| StoredDeletion { pending, stays_disabled }),
+            others: record.disablings.into_iter().skip(1).collect(),
+        }
     }
 }
 
@@ -133,23 +222,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_disabling_never_lowers_the_cause_or_drops_the_reason() {
-        for (earlier, later, expected) in [
-            ((Suspended, Some("first")), (Left, None), (Suspended, Some("first"))),
-            ((Suspended, Some("first")), (Left, Some("second")), (Suspended, Some("first"))),
-            ((Suspended, Some("first")), (Suspended, Some("second")), (Suspended, Some("second"))),
-            ((Suspended, Some("first")), (Banned, None), (Banned, Some("first"))),
-            ((Banned, None), (Suspended, Some("second")), (Banned, Some("second"))),
-            ((Banned, Some("first")), (Suspended, Some("second")), (Banned, Some("second"))),
-            ((Banned, None), (Left, Some("second")), (Banned, None)),
-            ((Left, Some("first")), (Left, Some("second")), (Left, Some("second"))),
-            ((Left, None), (Suspended, Some("second")), (Suspended, Some("second"))),
+    fn each_cause_keeps_its_own_reason() {
+        let by_provider = Disabling { by: Some(DisabledBy::Provider), ..Disabling::new(Suspended, None) };
+        let mut record = DisabledRecord::new(1);
+        record.add(by_provider.clone());
+        for (cause, reason) in [
+            (Suspended, Some("first")),
+            (Left, Some("summer")),
+            (Banned, None),
+            (Suspended, Some("second")),
+            (Left, None),
         ] {
-            let record = |since, (cause, reason)| DisabledRecord::new(since, cause, reason, None);
-            let merged = record(1, earlier).merged_with(record(2, later));
-            assert_eq!((merged.cause(), merged.reason.as_deref()), expected, "{earlier:?}, then {later:?}");
-            assert_eq!(merged.since, 1);
+            record.add(Disabling::new(cause, reason));
+            record = DisabledRecord::recover(&stored::encode(&record));
         }
+        let expected = [
+            Disabling::new(Banned, None),
+            Disabling::new(Suspended, Some("second")),
+            Disabling::new(Left, Some("summer")),
+            by_provider,
+        ];
+        assert_eq!(record.disablings(), expected);
+        assert!(record.lift(|disabling| disabling.cause == Banned));
+        assert_eq!(record.disablings(), &expected[1..]);
     }
 
     #[test]
@@ -162,7 +257,7 @@ mod tests {
             (&format!(r#""reason":"the account was deleted",{deletion}"#), Left),
         ] {
             let record = DisabledRecord::recover(format!(r#"{{"v":1,"since":1,{fields}}}"#).as_bytes());
-            assert_eq!((record.since, record.cause()), (1, expected), "{fields}");
+            assert_eq!((record.since, record.gravest().cause), (1, expected), "{fields}");
         }
     }
 }

@@ -13,7 +13,9 @@ mod removed;
 pub mod status;
 
 pub use creation::CreationRecord;
-pub use disabled::{DISABLED, DisableCause, DisabledBy, DisabledRecord, PendingDeletion};
+pub use disabled::{
+    DELETED_REASON, DISABLED, DisableCause, DisabledBy, DisabledRecord, Disabling, PendingDeletion,
+};
 pub use external::{EXTERNAL, ExternalIdentity};
 pub use memberships::{GroupMemberships, RestrictionScope};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};

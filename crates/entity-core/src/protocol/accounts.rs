@@ -57,14 +57,14 @@ elements! { "urn:stentor:clients:1";
         /// True if a push registration stays that the installation had first, and that another has now.
         keeps_moved_push: bool = FlagAttribute("keep-moved-push", "1"),
     }
-    /// Disables the account. Without a cause, it has [the default](DisableCause::default_for).
+    /// Disables the account. Without a cause, it is suspended.
     DisableAccount = "disable" -> () { reason: Option<String>, cause: Option<DisableCause> }
-    /// Enables a disabled account.
+    /// Lifts a suspension, leaving, and the login provider's disabling.
     EnableAccount = "enable" -> () {}
-    /// Enables a disabled account, unless its login provider has disabled it.
+    /// Lifts a suspension and leaving, or else the one cause that it names.
     EnableIfAllowed = "enable-unless-suspended" -> () {
-        /// True if a suspended or banned account stays disabled too.
         only_leaver: bool = FlagAttribute("leaver", "1"),
+        only_ban: bool = FlagAttribute("ban", "1"),
     }
     /// Deletes the account so that it can be restored until `erase_at`, in milliseconds since 1970 UTC.
     TrashAccount = "trash" -> () { erase_at: u64 = "erase-at" }

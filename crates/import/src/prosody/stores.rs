@@ -114,7 +114,7 @@ impl<'a> ProsodyImporter<'a> {
                 let reason = "accounts: it was restricted, and no account here has such limits. So it is disabled \
                               until `stentor user enable`";
                 collector.report_changed(account, reason);
-                collector.add(account, TransferRecord::Disabled { reason: None, cause: None })
+                collector.add(account, TransferRecord::suspension(None))
             }
             "account_activity" | "lastlog" | "lastlog2" => collector.add(account, last_logout(value)),
             "group_info" | "groups" => {
@@ -267,7 +267,7 @@ impl<'a> ProsodyImporter<'a> {
         }
         if account.get("disabled").is_true() {
             let reason = account.get("disabled_meta").get("reason").text().map(Into::into);
-            self.collector.add(owner, TransferRecord::Disabled { reason, cause: None })?;
+            self.collector.add(owner, TransferRecord::suspension(reason))?;
         }
         // The keys are in hexadecimal. The salt is the text of a UUID.
         let key = |name| {

@@ -187,14 +187,9 @@ impl PieReader<'_> {
             match (attribute.namespace, attribute.name, attribute.value) {
                 ("", "name" | "password", _) | (TIGASE, "status", "active" | "vip" | "paid") => {}
                 (TIGASE, "status", status) => {
-                    self.collector.add(
-                        &owner,
-                        TransferRecord::Disabled { reason: Some(status.to_owned()), cause: None },
-                    )?;
+                    self.collector.add(&owner, TransferRecord::suspension(Some(status.to_owned())))?;
                 }
-                (PROSODY, "disabled", _) => {
-                    self.collector.add(&owner, TransferRecord::Disabled { reason: None, cause: None })?
-                }
+                (PROSODY, "disabled", _) => self.collector.add(&owner, TransferRecord::suspension(None))?,
                 (_, name, _) => {
                     self.collector
                         .report_omitted(&owner, &format!("the attribute {name} of an account is not read"))?;

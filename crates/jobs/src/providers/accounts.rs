@@ -92,7 +92,9 @@ impl ProviderRegistry {
             is_external: external.is_some(),
             identity: external.unwrap_or_default(),
             is_disabled: disabled.is_some(),
-            suspension: disabled.filter(DisabledRecord::is_by_provider).and_then(|disabled| disabled.by),
+            suspension: disabled
+                .filter(DisabledRecord::is_by_provider)
+                .and_then(|disabled| disabled.provider_cause()),
         }))
     }
 

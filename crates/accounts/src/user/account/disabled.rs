@@ -9,10 +9,10 @@ use stentor_engine::{Effects, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::status::AccountStatus;
 use stentor_entity_core::account_model::{
-    DISABLED, DisableCause, DisabledBy, DisabledRecord, ExternalIdentity,
+    DISABLED, DisableCause, DisabledBy, DisabledRecord, Disabling, ExternalIdentity,
 };
 use stentor_entity_core::groups::GroupMemberState;
-use stentor_entity_core::protocol::accounts::AccountState;
+use stentor_entity_core::protocol::accounts::{AccountState, EnableIfAllowed};
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
 
@@ -28,6 +28,11 @@ impl User {
     /// The state of the account's memberships of groups.
     pub(crate) fn member_state(&self) -> GroupMemberState {
         GroupMemberState::of_account(self.disabled.as_deref())
+    }
+
+    /// A copy of the record that disables the account, or an empty one.
+    pub(in crate::user) fn disabled_or_new(&self, now: Now) -> DisabledRecord {
+        self.disabled.as_deref().cloned().unwrap_or_else(|| DisabledRecord::new(now.unix))
     }
 
     /// Stores the record that disables the account, or removes it.
@@ -53,18 +58,16 @@ impl User {
 pub(super) fn disable(
     user: &mut User,
     now: Now,
-    disabled: DisabledRecord,
+    disabling: Disabling,
     records: &[StoredRecord],
     effects: &mut Effects,
 ) {
-    let text = match &disabled.reason {
+    let text = match &disabling.reason {
         Some(reason) => format!("the account is disabled: {reason}"),
         None => "the account is disabled".to_owned(),
     };
-    let disabled = match &user.disabled {
-        Some(earlier) => earlier.merged_with(disabled),
-        None => disabled,
-    };
+    let mut disabled = user.disabled_or_new(now);
+    disabled.add(disabling);
     put_disabled(user, now, disabled, text, records, effects);
 }
 
@@ -86,51 +89,69 @@ pub(super) fn put_disabled(
     user.end_access(now, AccessScope::Account { except: None, installations: records }, &error, effects);
 }
 
-/// An operator enables the account again. If its name has passed to another person, that person gets it.
+/// Enables the account for an administrator. If its name has passed to another person, that person gets it.
 pub(super) fn enable(user: &mut User, request: &IqRequest<'_>, effects: &mut Effects) -> HandlerResult {
-    if user.pending_deletion().is_some() {
-        let text = format!("the account {} is deleted; restore it instead", user.jid);
-        return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
-    }
-    if user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson)) {
+    let provider_cause = user.disabled.as_ref().and_then(|disabled| disabled.provider_cause());
+    lift(user, request.now, |disabling| disabling.cause != DisableCause::Banned, effects)?;
+    if provider_cause == Some(DisabledBy::OtherPerson) {
         ExternalIdentity::default().put(effects);
     }
-    clear_disabled(user, request.now, effects);
     Ok(HandlerResponse::Empty)
 }
 
-/// Enables the account for a moderator, or as one of many. Only an administrator may overrule a login provider.
+/// Lifts causes that operators have set. Only an administrator may overrule a login provider.
 pub(super) fn enable_if_allowed(
     user: &mut User,
-    request: &IqRequest<'_>,
-    only_leaver: bool,
+    now: Now,
+    request: &EnableIfAllowed,
     effects: &mut Effects,
 ) -> HandlerResult {
-    if user.disabled.as_ref().is_some_and(|disabled| disabled.by.is_some()) {
-        let text = "the login provider has disabled this account; enabling it needs the role administer";
-        return Err(StanzaError::new(StanzaCondition::Forbidden).with_text(text));
-    }
-    if only_leaver
-        && let Some(disabled) = &user.disabled
-        && disabled.deletion.is_none()
-        && disabled.cause() != DisableCause::Left
-    {
-        let text = format!("{} is {}, and stays so", user.jid, disabled.cause().name());
-        return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
-    }
-    enable(user, request, effects)
+    let causes: &[DisableCause] = match request {
+        EnableIfAllowed { only_ban: true, .. } => &[DisableCause::Banned],
+        EnableIfAllowed { only_leaver: true, .. } => &[DisableCause::Left],
+        _ => &[DisableCause::Left, DisableCause::Suspended],
+    };
+    let is_lifted = |disabling: &Disabling| disabling.by.is_none() && causes.contains(&disabling.cause);
+    lift(user, now, is_lifted, effects)?;
+    Ok(HandlerResponse::Empty)
 }
 
-pub(super) fn clear_disabled(user: &mut User, now: Now, effects: &mut Effects) {
-    if user.disabled.is_some() {
+/// Lifts the selected causes. Fails if the account is disabled only for others.
+fn lift(
+    user: &mut User,
+    now: Now,
+    is_lifted: impl Fn(&Disabling) -> bool,
+    effects: &mut Effects,
+) -> Result<(), StanzaError> {
+    let Some(mut disabled) = user.disabled.as_deref().cloned() else { return Ok(()) };
+    let (condition, text) = if disabled.deletion.is_some() {
+        (StanzaCondition::Conflict, format!("the account {} is deleted; restore it instead", user.jid))
+    } else if disabled.lift(is_lifted) {
+        put_remaining(user, now, disabled, effects);
+        return Ok(());
+    } else if disabled.is_by_provider() {
+        let text = "the login provider has disabled this account; enabling it needs the role administer";
+        (StanzaCondition::Forbidden, text.to_owned())
+    } else {
+        let cause = disabled.gravest().cause.name();
+        (StanzaCondition::Conflict, format!("{} stays disabled, for the cause {cause}", user.jid))
+    };
+    Err(StanzaError::new(condition).with_text(text))
+}
+
+/// Stores what remains of the record after a cause or the deletion is lifted. If nothing does, the account is enabled.
+pub(super) fn put_remaining(user: &mut User, now: Now, remaining: DisabledRecord, effects: &mut Effects) {
+    if remaining.is_empty() {
         user.set_disabled(now, None, effects);
         user.emit(now, AccountFact::StatusChanged { is_disabled: false }, effects);
+    } else {
+        user.set_disabled(now, Some(remaining), effects);
     }
 }
 
 /// The response that says whether the account is disabled.
 pub(crate) fn state(user: &User) -> AccountState {
     let (disabled, reason) =
-        user.disabled.as_ref().map(|record| (record.since, record.reason.clone())).unzip();
+        user.disabled.as_ref().map(|record| (record.since, record.gravest().reason)).unzip();
     AccountState { disabled, reason: reason.flatten() }
 }

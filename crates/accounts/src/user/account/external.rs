@@ -13,7 +13,7 @@ use stentor_auth::Credential;
 use stentor_engine::{self as engine, Effects, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::{
-    DisableCause, DisabledBy, DisabledRecord, EXTERNAL, ExternalIdentity, is_new_password,
+    DisableCause, DisabledBy, DisabledRecord, Disabling, EXTERNAL, ExternalIdentity, is_new_password,
 };
 use stentor_entity_core::protocol::accounts::{
     self, AdmitLogin, CreateExternalAccount, ExpireSessions, IdentityMismatch, LoginAdmitted,
@@ -86,8 +86,8 @@ fn suspend(
     installations: &[StoredRecord],
     effects: &mut Effects,
 ) {
-    let record = DisabledRecord::new(now.unix, DisableCause::Suspended, reason, Some(by));
-    disabled::disable(user, now, record, installations, effects);
+    let disabling = Disabling { by: Some(by), ..Disabling::new(DisableCause::Suspended, reason) };
+    disabled::disable(user, now, disabling, installations, effects);
 }
 
 fn with_record(
@@ -124,13 +124,13 @@ fn admit(
     let id = login.id.as_deref();
     let issuer = login.issuer.as_deref();
     // A new issuer cannot tell which of two people has the name now.
-    let is_disputed =
-        user.disabled.as_ref().is_some_and(|disabled| disabled.by == Some(DisabledBy::OtherPerson));
+    let provider_cause = user.disabled.as_ref().and_then(|disabled| disabled.provider_cause());
+    let is_disputed = provider_cause == Some(DisabledBy::OtherPerson);
     let compared_issuer = if is_disputed { None } else { issuer };
     let is_different_user = |known: &ExternalIdentity| known.is_different_user(id, compared_issuer);
     if known.as_ref().is_some_and(is_different_user) && !login.relinks {
-        return with_clients(|user, request, records, effects| {
-            if user.disabled.as_ref().is_none_or(|disabled| disabled.by == Some(DisabledBy::Provider)) {
+        return with_clients(move |user, request, records, effects| {
+            if !is_disputed && user.disabled.as_ref().is_none_or(|disabled| disabled.is_by_provider()) {
                 let reason = Some("the login provider has reassigned this username to another person");
                 suspend(user, request.now, DisabledBy::OtherPerson, reason, &records, effects);
             }
@@ -174,7 +174,9 @@ fn complete_admission(user: &mut User, now: Now, effects: &mut Effects) -> Handl
     if user.disabled.as_ref().is_some_and(|disabled| !disabled.is_by_provider()) {
         return respond_with(&accounts::AccountDisabled {});
     }
-    disabled::clear_disabled(user, now, effects);
+    if user.disabled.is_some() {
+        disabled::put_remaining(user, now, DisabledRecord::new(now.unix), effects);
+    }
     respond_with(&LoginAdmitted {})
 }
 

@@ -1,15 +1,13 @@
 //! A deletion that can be undone. The account is disabled and keeps all its data, until a job has it erased.
 
-use super::disabled::{clear_disabled, put_disabled};
+use super::disabled::{put_disabled, put_remaining};
 use crate::user::User;
 use crate::user::iq::{HandlerResponse, HandlerResult, IqRequest};
 use stentor_engine::{CommandReply, Effects, Now, RequestId, StoredRecord};
-use stentor_entity_core::account_model::{DisableCause, DisabledRecord, PendingDeletion};
+use stentor_entity_core::account_model::{DELETED_REASON, PendingDeletion};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::EraseTrashedAccount;
 use stentor_xmpp::{Stanza, StanzaCondition, StanzaError};
-
-const DELETED: &str = "the account was deleted";
 
 impl User {
     pub(super) fn pending_deletion(&self) -> Option<PendingDeletion> {
@@ -44,13 +42,9 @@ pub(super) fn trash(
     if user.pending_deletion().is_some() {
         return;
     }
-    let mut disabled = match user.disabled.as_deref() {
-        Some(earlier) => earlier.clone(),
-        None => DisabledRecord::new(now.unix, DisableCause::Left, Some(DELETED), None),
-    };
-    disabled.deletion =
-        Some(PendingDeletion { at: now.unix, erase_at, stays_disabled: user.disabled.is_some() });
-    put_disabled(user, now, disabled, DELETED.to_owned(), records, effects);
+    let mut disabled = user.disabled_or_new(now);
+    disabled.deletion = Some(PendingDeletion { at: now.unix, erase_at });
+    put_disabled(user, now, disabled, DELETED_REASON.to_owned(), records, effects);
 }
 
 /// Undoes the deletion, if there is one.
@@ -61,12 +55,8 @@ pub(super) fn restore(user: &mut User, request: &IqRequest<'_>, effects: &mut Ef
         let text = "the time to restore the account is over";
         return Err(StanzaError::new(StanzaCondition::Conflict).with_text(text));
     }
-    if !deletion.stays_disabled {
-        clear_disabled(user, request.now, effects);
-    } else if let Some(earlier) = user.disabled.as_deref() {
-        let mut disabled = earlier.clone();
-        disabled.deletion = None;
-        user.set_disabled(request.now, Some(disabled), effects);
-    }
+    let mut disabled = user.disabled_or_new(request.now);
+    disabled.deletion = None;
+    put_remaining(user, request.now, disabled, effects);
     Ok(HandlerResponse::Empty)
 }

@@ -12,13 +12,14 @@ use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{Credential, KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
 use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
-use stentor_entity_core::account_model::{CREDENTIALS, DisableCause, DisabledRecord};
+use stentor_entity_core::account_model::{CREDENTIALS, DisableCause, Disabling};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
     AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
     RESOURCE_ID_PREFIX, RecordBoundResource, RemoveDevice, TrashAccount,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
+use stentor_entity_core::transfer::Importer as _;
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
@@ -34,7 +35,7 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
     match request.decode()? {
         AccessRequest::EnableAccount(_) => exclusive(disabled::enable),
         AccessRequest::EnableIfAllowed(enable) => exclusive(move |user, request, effects| {
-            disabled::enable_if_allowed(user, request, enable.only_leaver, effects)
+            disabled::enable_if_allowed(user, request.now, &enable, effects)
         }),
         AccessRequest::RestoreAccount(_) => exclusive(trash::restore),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
@@ -62,9 +63,10 @@ fn change(
         }
         AccessRequest::RemoveDevice(device) => remove_client(user, now, &device, all, effects)?,
         AccessRequest::DisableAccount(DisableAccount { reason, cause }) if user.account.is_some() => {
-            let reason = reason.as_deref();
-            let cause = cause.unwrap_or(DisableCause::default_for(reason));
-            disabled::disable(user, now, DisabledRecord::new(now.unix, cause, reason, None), all, effects);
+            // A further run of an import would replace the causes with those of the old server.
+            user.record_use(effects);
+            let disabling = Disabling::new(cause.unwrap_or(DisableCause::Suspended), reason.as_deref());
+            disabled::disable(user, now, disabling, all, effects);
         }
         AccessRequest::TrashAccount(TrashAccount { erase_at }) if user.account.is_some() => {
             user.confirm_deletion(effects);

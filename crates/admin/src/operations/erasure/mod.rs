@@ -8,7 +8,7 @@ mod nodes;
 mod rooms;
 
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::NOT_ERASED;
+use stentor_entity_core::account_model::{DisableCause, NOT_ERASED};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
@@ -38,7 +38,7 @@ pub(super) async fn remove_room_messages(
 ) -> OperationResult<()> {
     let scope = context.scope(None, caller)?;
     context.send_command(account, EntityCommand::Describe).await?;
-    context.send_request(account, DisableAccount { reason: None, cause: None }).await?;
+    context.send_request(account, DisableAccount { reason: None, cause: Some(DisableCause::Left) }).await?;
     wait_for_outbox(context, account).await?;
     let rooms = rooms_of(context, caller, scope.as_deref(), account).await?;
     rooms::retract_messages(context, &rooms, account).await

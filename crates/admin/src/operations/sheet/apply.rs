@@ -13,7 +13,7 @@ use super::plan::SheetPlan;
 use super::rows::ListedPerson;
 use crate::inputs::{AccountJid, DisableCause, GroupJid};
 use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONTROL_PAGE_ENTRIES_MAX};
-use crate::operations::enabling::enable_among_many;
+use crate::operations::enabling::enable_leaver;
 use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
 use crate::operations::invited_groups::stored_groups;
@@ -181,10 +181,7 @@ impl SheetImport<'_> {
         for (index, batch) in plan.returning.chunks(CONCURRENT_SHEET_CHANGES_MAX).enumerate() {
             self.report_progress("enabling", index, CONCURRENT_SHEET_CHANGES_MAX, plan.returning.len());
             let accounts = batch.iter().map(|person| AccountJid(person.jid.clone()));
-            try_join_all(
-                accounts.map(|account| enable_among_many(self.context, account, plan.options.only_leavers)),
-            )
-            .await?;
+            try_join_all(accounts.map(|account| enable_leaver(self.context, account))).await?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityKey, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::profile::ProfileSummary;
-use stentor_entity_core::account_model::{DISABLED, DisabledRecord, collection};
+use stentor_entity_core::account_model::{DISABLED, DisableCause, DisabledRecord, collection};
 use stentor_entity_core::admin_tasks::InvitationSummary;
 use stentor_entity_core::groups::{GroupMemberState, GroupRecord};
 use stentor_xmpp::BareJid;
@@ -67,6 +67,10 @@ impl CurrentPerson {
 
     pub(super) fn is_disabled(&self) -> bool {
         self.disabled().is_some()
+    }
+
+    pub(super) fn has_left(&self) -> bool {
+        self.disabled().is_some_and(|disabled| disabled.has_cause(DisableCause::Left))
     }
 
     pub(super) fn has_expired_link(&self) -> bool {

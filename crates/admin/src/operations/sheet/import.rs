@@ -42,13 +42,14 @@ pub struct Import {
     #[arg(long)]
     #[serde(default)]
     pub disable_missing: bool,
-    /// Enable the disabled accounts that are in the file, unless their login provider has disabled them
+    /// Enable the people in the file who had left. Suspended and banned accounts stay so
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub enable_listed: bool,
-    /// Of those, enable only the people who have left. Suspended and banned accounts stay so
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Has no effect: only leaving is lifted
+    #[arg(long, hide = true)]
+    #[serde(default, skip_serializing)]
+    #[schemars(extend("deprecated" = true))]
     pub only_leavers: bool,
     /// Days until new invitations expire
     #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
@@ -81,7 +82,7 @@ impl Operation for Import {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<SheetReport> {
-        let Self { file, host, disable_missing, enable_listed, only_leavers, days, apply: code } = self;
+        let Self { file, host, disable_missing, enable_listed, days, apply: code, .. } = self;
         let host = context.scope(host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         context.require_open(&host)?;
         let sheet =
@@ -98,7 +99,7 @@ impl Operation for Import {
             caller,
             &current,
             &sheet,
-            SheetOptions { disable_missing, enable_listed, only_leavers },
+            SheetOptions { disable_missing, enable_listed },
         )
         .await?;
         let mut report = plan.report(&current)?;

@@ -17,7 +17,6 @@ use crate::limits::{
 use crate::operations::account_rows::{BadRow, check_password, password_warning};
 use crate::operations::account_sheet::AccountSheet;
 use crate::operations::consequences::{Consequence, ConsequenceKind};
-use crate::operations::enabling;
 use crate::operations::invitations::check_name_registrable;
 use crate::operations::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use crate::operations::users::spelling_warning;
@@ -50,7 +49,6 @@ pub(super) struct SheetPlan<'a> {
 pub(super) struct SheetOptions {
     pub(super) disable_missing: bool,
     pub(super) enable_listed: bool,
-    pub(super) only_leavers: bool,
 }
 
 /// How people get an account at a domain.
@@ -129,8 +127,8 @@ impl<'a> SheetPlan<'a> {
                 plan.unchanged += 1;
             }
         }
-        let returning = plan.returning.iter().filter_map(|person| Some((&person.jid, person.disabled()?)));
-        plan.consequences = enabling::consequences(returning);
+        let returning = plan.returning.iter().map(|person| (None, person.jid.to_string()));
+        plan.consequences.extend(Consequence::new(ConsequenceKind::LeaverReturns, returning));
         plan.consequences.extend(plan.matches_by_name());
         plan.check_changes(context, caller, current).await?;
         let absent = current.people.iter().filter(|(username, _)| !reader.lines.contains_key(*username));
@@ -154,11 +152,10 @@ impl<'a> SheetPlan<'a> {
         !person.has_account() && person.row.password.is_empty() && !self.rules.has_provider
     }
 
-    /// True if a row for this person enables their account. It does not overrule a login provider.
+    /// True if a row for this person enables their account, which is disabled only because they have left.
     fn enables(&self, person: &CurrentPerson) -> bool {
-        let Some(disabled) = person.disabled() else { return false };
-        let is_leaver = DisableCause::from(disabled.cause()) == DisableCause::Left;
-        self.options.enable_listed && !disabled.is_by_provider() && (is_leaver || !self.options.only_leavers)
+        let has_one_cause = person.disabled().is_some_and(|disabled| disabled.disablings().len() == 1);
+        self.options.enable_listed && person.has_left() && has_one_cause
     }
 
     /// The existing people whom rows without a username change.
@@ -211,7 +208,8 @@ impl<'a> SheetPlan<'a> {
             if let Some(disabled) = known.disabled()
                 && !self.enables(known)
             {
-                let why = DisableCause::from(disabled.cause()).describe(disabled.reason.as_deref());
+                let gravest = disabled.gravest();
+                let why = DisableCause::from(gravest.cause).describe(gravest.reason.as_deref());
                 self.warnings.push(format!(
                     "line {line}: {jid} is disabled, and stays so until you enable the account ({why})"
                 ));

@@ -49,7 +49,6 @@ impl<'a> RowOrder<'a> {
 
 fn tone(kind: ConsequenceKind) -> StatusTone {
     match kind {
-        ConsequenceKind::BanEnds | ConsequenceKind::SuspensionEnds => StatusTone::Bad,
         ConsequenceKind::RestrictionStays
         | ConsequenceKind::RestrictionBegins
         | ConsequenceKind::MatchedByName => StatusTone::Warn,
@@ -88,12 +87,9 @@ impl ConsequenceCard {
                     ));
                 }
                 let count = number(people.len() as u64);
-                let count = match (kind, label) {
-                    (_, None) => count,
-                    (ConsequenceKind::BanEnds | ConsequenceKind::SuspensionEnds, Some(reason)) => {
-                        format!("{count}, for “{reason}”")
-                    }
-                    (_, Some(groups)) => format!("{count} in {groups}"),
+                let count = match label {
+                    None => count,
+                    Some(groups) => format!("{count} in {groups}"),
                 };
                 let advice = if *kind == ConsequenceKind::MatchedByName {
                     "A new person with the same name needs a username."

@@ -23,7 +23,6 @@ struct SheetForm {
     file: String,
     disables_missing: bool,
     enables_listed: bool,
-    enables_only_leavers: bool,
     days: String,
 }
 
@@ -61,7 +60,6 @@ fn form(
         file: values.get("file").to_owned(),
         disables_missing: values.get("disable_missing") == "true",
         enables_listed: values.get("enable_listed") == "true",
-        enables_only_leavers: values.get("only_leavers") == "true" || !values.contains("_proof"),
         days: if values.contains("days") {
             values.get("days").to_owned()
         } else {
@@ -90,7 +88,7 @@ async fn import(request: &ConsoleRequest, values: &FormValues) -> OperationResul
         host: parse_optional("host", values.get("host"))?,
         disable_missing: values.get("disable_missing") == "true",
         enable_listed: values.get("enable_listed") == "true",
-        only_leavers: values.get("only_leavers") == "true",
+        only_leavers: false,
         days: parse_days(values, sheet::DEFAULT_DAYS)?,
         apply: parse_optional("apply", values.get("apply"))?,
     };

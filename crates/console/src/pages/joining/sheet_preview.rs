@@ -61,7 +61,7 @@ pub(super) fn page(request: &ConsoleRequest, values: &FormValues, report: &Sheet
     }
     if report.has_changes() && !report.is_applied {
         let mut hidden = Vec::from(
-            ["file", "disable_missing", "enable_listed", "only_leavers", "days"]
+            ["file", "disable_missing", "enable_listed", "days"]
                 .map(|name| (name, values.get(name).to_owned())),
         );
         hidden.push(("host", report.host.clone()));

@@ -168,7 +168,7 @@ fn moderator_does_not_enable_a_suspended_account() {
         matches!(reply, CommandReply::Response(response) if response.is_error())
     };
     assert!(!is_refused(DisableAccount { reason: None, cause: None }.to_iq()));
-    assert!(!is_refused(EnableIfAllowed { only_leaver: false }.to_iq()));
+    assert!(!is_refused(EnableIfAllowed { only_leaver: false, only_ban: false }.to_iq()));
     assert!(!is_refused(SuspendAccount { reason: None }.to_iq()));
-    assert!(is_refused(EnableIfAllowed { only_leaver: false }.to_iq()));
+    assert!(is_refused(EnableIfAllowed { only_leaver: false, only_ban: false }.to_iq()));
 }

@@ -147,10 +147,7 @@ fn removal(plan: &OwnerImportPlan<'_>, imported_owner: &ImportedOwner, is_accoun
         ..ImportBatch::default()
     };
     if is_account {
-        batch.pieces.push(TransferRecord::Disabled {
-            reason: Some("it was removed at the old server".to_owned()),
-            cause: None,
-        });
+        batch.pieces.push(TransferRecord::suspension(Some("it was removed at the old server".to_owned())));
         let manifest =
             batch.contents.insert(ImportManifest { fingerprint: None, ..imported_owner.contents.clone() });
         manifest.digests.insert(TransferRecordKind::Disabled, REMOVED);
