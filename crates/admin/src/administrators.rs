@@ -44,6 +44,11 @@ impl RoleGrant {
         self.scope.expires.unwrap_or(u64::MAX) >= other.scope.expires.unwrap_or(u64::MAX)
     }
 
+    /// True if it allows all that `other` does.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        self.role >= other.role && (self.scope.domain.is_none() || self.scope.domain == other.scope.domain)
+    }
+
     /// True if it allows everything on the whole server, and does not expire.
     pub(crate) fn is_unlimited(&self) -> bool {
         self.role == AdminRole::Administer && self.scope.domain.is_none() && self.scope.expires.is_none()
@@ -83,6 +88,12 @@ impl AdminContext {
         grant_validity.ok_or_else(|| ControlError::unavailable("the store did not respond; try again"))
     }
 
+    /// When the account with this address was created. `None` if there is none.
+    pub(crate) async fn creation_time(&self, jid: &BareJid) -> OperationResult<Option<u64>> {
+        let GrantValidity { status, generation } = self.permits(jid).await?;
+        Ok(status.exists.then_some(generation.created))
+    }
+
     /// The generation that a grant of an account must name to be valid. `None` if the account may not act.
     pub(crate) async fn active_generation(
         &self,
@@ -116,6 +127,7 @@ impl AdminContext {
         }
         let record = grant.as_ref().map(|grant| serde_json::json!(grant).to_string()).unwrap_or_default();
         self.send_request(jid, SetRole { record }).await?;
+        self.revocations.record_access(jid.clone());
         if grant.is_none() {
             self.update_registry(RegistryRequest::Write(vec![(name, None)])).await?;
         }

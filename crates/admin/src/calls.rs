@@ -3,7 +3,9 @@
 use serde_json::Value;
 use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::protocol::InternalElement;
-use stentor_entity_core::protocol::accounts::{FullQueueNotice, NameChangeNotice, SelfRemovalNotice};
+use stentor_entity_core::protocol::accounts::{
+    FullQueueNotice, NameChangeNotice, SelfRemovalNotice, is_account_notice,
+};
 use stentor_entity_core::protocol::push::PushRequest;
 use stentor_entity_core::protocol::scripts::ScriptServiceRequest;
 use stentor_entity_core::scripts::ScriptAction;
@@ -52,6 +54,9 @@ impl AdminContext {
             }
             (_, Some(account)) if SelfRemovalNotice::is_in(&request) => {
                 runtime.spawn(context.clone().audit_self_removal(account.to_bare()));
+            }
+            (_, Some(from)) if is_account_notice(&request) => {
+                context.record_notice(&from.to_bare(), &request)
             }
             _ => commands(request),
         })

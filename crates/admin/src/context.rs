@@ -62,6 +62,8 @@ pub struct AdminContext {
     pub monitor: Arc<crate::monitor::HealthMonitor>,
     /// The state of the scheduled backups.
     pub backups: Arc<crate::backups::BackupScheduler>,
+    /// Records revocations, so that a restore can keep them.
+    pub revocations: Arc<crate::revocations::RevocationRecorder>,
     /// The accounts whose names must be indexed again.
     pub name_index: Arc<crate::NameIndexQueue>,
     /// The rate limits and permits of callers from the network.

@@ -109,6 +109,7 @@ impl AdminContext {
         target: OperationTarget,
     ) -> OperationResult<Value> {
         let audit = PendingAudit::begin(self, metadata, caller, target).await?;
+        let revocations = self.revocations.count();
         let result = timeout(metadata.timeout, operation.start(self, caller)).await.unwrap_or_else(|_| {
             let message = format!(
                 "the operation timed out after {} seconds and may still complete; check its result \
@@ -117,6 +118,9 @@ impl AdminContext {
             );
             Err(ControlError::new(ControlErrorKind::TimedOut, message))
         });
+        if metadata.effect != OperationEffect::Reads && self.revocations.count() != revocations {
+            self.revocations.flush().await;
+        }
         if let Some(audit) = audit {
             self.monitor.invalidate_alerts();
             audit.finish(result.as_ref().map(|(_, audited)| audited.clone()).map_err(Clone::clone)).await;

@@ -27,7 +27,8 @@
 //! | `ad_hoc/` | the ad-hoc commands for XMPP clients (XEP-0133) |
 //! | `name_index/` | the index by which `user search` finds people |
 //! | `backups/` | the backups that the server makes on a schedule |
-//! | `undone/` | the erasures, bans and suspensions that a restore undoes |
+//! | `revocations/` | the record of revocations, and their replay after a restore |
+//! | `undone/` | the deletions and sanctions between two backups |
 //! | `monitor/` | the recent metrics of each member, and alerts |
 
 mod ad_hoc;
@@ -64,6 +65,7 @@ mod quotas;
 mod range;
 mod rate_limits;
 mod recovery_codes;
+pub mod revocations;
 pub mod second_factor;
 pub mod socket;
 pub mod spreadsheet;

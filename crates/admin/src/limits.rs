@@ -297,7 +297,25 @@ pub const LOAD_ALERT_SAMPLES: usize = 8;
 /// The store needs attention if one commit in 100 takes longer. The alert for Prometheus has the same bound.
 pub const COMMIT_SECONDS_MAX: f64 = 0.5;
 
-/// How long a response waits for an optional write to the audit log.
+/// The revocations that may wait for the store. That is more than the accounts of one spreadsheet or one sync.
+pub const REVOCATIONS_WAITING_MAX: usize = 200_000;
+
+/// The journal of revocations is compacted when it has doubled, but not before it has got this many entries.
+pub const REVOCATIONS_APPENDED_MIN: usize = 1_000;
+
+/// How long the journal keeps a removed device, a ban from a room and a deleted file. Few restore an older backup.
+pub const REVOCATION_EXPIRY: Duration = Duration::from_hours(366 * 24);
+
+/// How often a member copies the other members' revocations. It also does that when it stops.
+pub const REVOCATIONS_POLL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The pause after a revocation could not be recorded, or an erasure could not be repeated.
+pub const REVOCATION_RETRY_DELAY: Duration = Duration::from_secs(30);
+
+/// The pause after a failure of the replay that the ports wait for.
+pub const REPLAY_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// How long a response waits for an optional write to the audit log, or to the journal of revocations.
 pub const AUDIT_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The addresses that one list in an audit entry names, so that the entry stays short. The others are counted.

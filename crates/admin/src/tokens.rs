@@ -13,6 +13,7 @@ use subtle::ConstantTimeEq;
 
 use crate::limits::TOKENS_MAX;
 use crate::registry::{VERSION, decode};
+use crate::revocations::Revocation;
 use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationResult};
 
 const ID_BYTES: usize = 6;
@@ -94,8 +95,13 @@ impl ApiToken {
         self.expires.is_some_and(|expires| expires <= AdminContext::now())
     }
 
+    /// The name of the record of the token with this id.
+    pub(crate) fn record_name(id: &str) -> String {
+        format!("token {id}")
+    }
+
     fn record_names(&self) -> [String; 2] {
-        [format!("token {}", self.id), format!("{} {}", index(self.domain.as_deref()), self.id)]
+        [Self::record_name(&self.id), format!("{} {}", index(self.domain.as_deref()), self.id)]
     }
 }
 
@@ -139,10 +145,9 @@ impl AdminContext {
     /// # Errors
     /// The store did not respond.
     pub async fn revoke_token(&self, token: &ApiToken) -> OperationResult<bool> {
-        Ok(matches!(
-            self.update_registry(RegistryRequest::Take(token.record_names().into())).await?,
-            CommandReply::Done
-        ))
+        let reply = self.update_registry(RegistryRequest::Take(token.record_names().into())).await?;
+        self.revocations.record(Revocation::Token { id: token.id.clone(), expires: token.expires });
+        Ok(matches!(reply, CommandReply::Done))
     }
 
     /// The stored token with this id. It may have expired.
@@ -153,7 +158,7 @@ impl AdminContext {
         if id.len() != 2 * ID_BYTES || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Ok(None);
         }
-        self.registry_record(&format!("token {id}")).await
+        self.registry_record(&ApiToken::record_name(id)).await
     }
 
     /// The stored token with this secret text. It may have expired.

@@ -37,7 +37,9 @@ fn create_entity(key: EntityKey, epoch: Epoch, hosts: &Arc<Hosts>) -> (AnyEntity
         EntityKey::Service(ref jid) if jid.as_str() == catalog::ADDRESS => {
             AnyEntity::of_kind::<Ledger<DomainCatalog>>(key, epoch, hosts)
         }
-        EntityKey::Service(ref jid) if jid.as_str() == registry::ADDRESS => {
+        EntityKey::Service(ref jid)
+            if [registry::ADDRESS, registry::REVOCATIONS_ADDRESS].contains(&jid.as_str()) =>
+        {
             AnyEntity::of_kind::<AdminRegistry>(key, epoch, hosts)
         }
         EntityKey::Service(ref jid) if jid.as_str() == keystore::ADDRESS => {

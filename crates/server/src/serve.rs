@@ -1,12 +1,14 @@
 //! `stentor serve`: the server from its start to its end.
 
 use std::io;
+use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stentor_admin::backups::BackupScheduler;
 use stentor_admin::monitor::HealthMonitor;
+use stentor_admin::revocations::{RevocationJournal, RevocationRecorder};
 use stentor_admin::socket::{ControlServer, ControlService};
 use stentor_admin::{AdminContext, CallerQuotas, ProcessControl, ServerPhase};
 use stentor_auth::ServerSecret;
@@ -20,7 +22,7 @@ use stentor_jobs::providers::{ProviderRegistry, ProviderTable};
 use stentor_jobs::push::{PushAppTable, PushApps};
 use stentor_jobs::webhooks::{WebhookDispatcher, WebhookEndpoints};
 use stentor_jobs::{ExpiryTimeKeeper, StoreSharing};
-use stentor_net::{AddressLimiter, PortListener, SessionServices};
+use stentor_net::{AddressLimiter, PortListener, SessionServices, WebAcceptor};
 use stentor_runtime::cluster::ClusterHandle;
 use stentor_runtime::{ClusterMembership, Runtime, RuntimeCounter, StoreCredentials};
 use stentor_store::{Store, StoreFailure};
@@ -131,29 +133,14 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     let domains: Vec<_> = config.hosts.iter().map(|host| &*host.domain).collect();
     let serves = format!("serves {}", domains.join(", "));
     let probe_account = config.hosts.first().and_then(|host| BareJid::parse(&host.domain).ok());
-    let mut accepting = accept(ports, |listener| {
-        let runtime = Arc::clone(&runtime);
-        let services = Arc::clone(&services);
-        async move { listener.run(&runtime, &services).await }
-    })?;
     let page_context = Arc::default();
-    let (accepting_web, files) =
-        wiring::accept_web(web_ports, &config, slots, &runtime, &services, &page_context)?;
-    accepting.extend(accepting_web);
-    if let Some(federation) = &federation {
-        accepting.extend(accept(peer_ports, |listener| {
-            let runtime = Arc::clone(&runtime);
-            let federation = Arc::clone(federation);
-            async move { federation.accept(&listener, &runtime).await }
-        })?);
-    }
-    accepting.extend(wiring::accept_components(component_ports, &config, &runtime, &services)?);
-    accepting.extend(wiring::accept_transfers(proxy_ports, &jobs.proxy));
+    let (web, files) =
+        wiring::start_web(&web_ports, &config, slots, &runtime, &services, &page_context)?.unzip();
     let _challenges = wiring::serve_challenges(challenge_ports, &jobs.keystore)?;
     let uploads = if config.has_uploads() { files.clone() } else { None };
-    accepting.push(tokio::task::spawn_local(jobs.clone().run_jobs(uploads)));
     let quotas = Arc::new(CallerQuotas::new(config.admin.requests_per_second_max));
     let backups = BackupScheduler::new(&secret.derive("backups"));
+    let revocations = Arc::new(RevocationRecorder::new(RevocationJournal::new(secret.clone(), &config.data)));
     let connections = ConnectionServices {
         services: Arc::clone(&services),
         federation: federation.clone(),
@@ -173,13 +160,12 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         monitor,
         backups,
         quotas,
+        revocations,
         name_index: Arc::default(),
         phase: sender,
         started: Instant::now(),
     };
-    accepting.push(tokio::spawn(Arc::clone(&server).follow_catalog()));
-    accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
-    accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
+    let mut accepting = vec![tokio::spawn(Arc::clone(&server).follow_catalog())];
     accepting.push(tokio::spawn(context.clone().track_members()));
     accepting.push(tokio::task::spawn_local(context.clone().finish_upgrade_when_due()));
     if let Some(cluster) = &cluster {
@@ -189,20 +175,40 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
     accepting
         .push(tokio::task::spawn_local(process::release_memory_periodically(Arc::clone(&context.services))));
     runtime.shared().set_call_handler(context.call_handler());
-    wiring::accept_admin(admin_ports, &context)?;
     page_context.get_or_init(|| context.clone());
-    control_service.set_running(context.clone());
-    if let (Some(http), Some(probe_account)) = (&http, probe_account) {
-        http.set_running(ReadyState { context: context.clone(), probe_account });
+    // After a restore, no port may open before the later revocations hold again.
+    let replayed = tokio::select! {
+        copied = context.replay_revocations() => Some(copied),
+        ended = run(&mut phase, &mut handlers, &server, &runtime, cluster.as_ref()) => ended.map(|()| None)?,
+    };
+    if let Some(copied) = replayed {
+        tokio::spawn(context.clone().record_revocations(copied));
+        let ports = PublicPorts {
+            clients: ports,
+            peers: peer_ports,
+            web: web_ports,
+            components: component_ports,
+            proxy: proxy_ports,
+        };
+        accepting.extend(ports.accept(&context, &runtime, web.as_ref())?);
+        accepting.push(tokio::task::spawn_local(context.jobs.clone().run_jobs(uploads)));
+        accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
+        accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
+        wiring::accept_admin(admin_ports, &context)?;
+        control_service.set_running(context.clone());
+        if let (Some(http), Some(probe_account)) = (&http, probe_account) {
+            http.set_running(ReadyState { context: context.clone(), probe_account });
+        }
+        tracing::info!("ready");
+        process::notify(SystemdState::Ready(&serves));
+        run(&mut phase, &mut handlers, &server, &runtime, cluster.as_ref()).await?;
     }
-    tracing::info!("ready");
-    process::notify(SystemdState::Ready(&serves));
-    run(&mut phase, &mut handlers, &server, &runtime, cluster.as_ref()).await?;
     tracing::info!("stopping");
     process::notify(SystemdState::Stopping);
     for task in &accepting {
         task.abort();
     }
+    context.revocations.catch_up().await;
     let drain = match *phase.borrow() {
         ServerPhase::Ending => Duration::ZERO,
         ServerPhase::Draining | ServerPhase::Running => server.drain_timeout(),
@@ -332,6 +338,53 @@ fn services(
         wiring::session_limits(config),
         runtime.handle(),
     )))
+}
+
+/// The bound ports for clients, other servers and components.
+struct PublicPorts {
+    clients: Vec<BoundPort>,
+    peers: Vec<BoundPort>,
+    web: Vec<BoundPort>,
+    components: Vec<BoundPort>,
+    proxy: Vec<TcpListener>,
+}
+
+impl PublicPorts {
+    /// Accepts connections, until the returned tasks are aborted.
+    fn accept(
+        self,
+        context: &AdminContext,
+        runtime: &Arc<Runtime>,
+        web: Option<&Arc<WebAcceptor>>,
+    ) -> Result<Vec<JoinHandle<()>>, ServeError> {
+        let mut accepting = accept(self.clients, |listener| {
+            let runtime = Arc::clone(runtime);
+            let services = Arc::clone(&context.services);
+            async move { listener.run(&runtime, &services).await }
+        })?;
+        if let Some(web) = web {
+            accepting.extend(accept(self.web, |listener| {
+                let web = Arc::clone(web);
+                let runtime = Arc::clone(runtime);
+                async move { web.run(&listener, &runtime).await }
+            })?);
+        }
+        if let Some(federation) = &context.federation {
+            accepting.extend(accept(self.peers, |listener| {
+                let runtime = Arc::clone(runtime);
+                let federation = Arc::clone(federation);
+                async move { federation.accept(&listener, &runtime).await }
+            })?);
+        }
+        accepting.extend(wiring::accept_components(
+            self.components,
+            &context.config(),
+            runtime,
+            &context.services,
+        )?);
+        accepting.extend(wiring::accept_transfers(self.proxy, &context.proxy));
+        Ok(accepting)
+    }
 }
 
 /// Runs `serve` for the listener of each port.

@@ -81,6 +81,8 @@ pub enum ImportProgress {
     FinishedBefore,
     /// The owner exists, and was not created from these records, or cannot be reimported. Nothing was changed.
     Exists,
+    /// The owner is a person who was erased here. Nothing was changed.
+    Erased,
 }
 
 /// The position at which an export of an owner continues. The default is its beginning.

@@ -163,7 +163,7 @@ impl Importer for User {
         match (piece, self.jid.local()) {
             (TransferRecord::RemovedName(name), None) => {
                 let account = BareJid::new(Some(name), self.jid.domain()).map_err(invalid_address)?;
-                let record = json!({ "v": 1, "at": now.unix }).to_string();
+                let record = json!({ "v": 1, "at": now.unix, "imported": true }).to_string();
                 effects.put(REMOVED, account.local().unwrap_or(name), record);
                 Ok(())
             }

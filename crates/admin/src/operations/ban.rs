@@ -128,11 +128,7 @@ impl Operation for Ban {
         if is_local {
             self.disable_account(context, caller, &mut report).await?;
         } else if !self.dry_run {
-            let ban = |rules: &mut stentor_entity_core::HostRules| {
-                rules.banned.insert(self.jid.to_string());
-                Ok(())
-            };
-            context.catalog_sync.change_rules(rules_name(scope), ban).await?;
+            context.set_banned(rules_name(scope), &self.jid, true).await?;
         }
         // Rooms come first, since more people see those messages.
         for (walk_target, noun) in [(WalkTarget::Rooms, "rooms"), (WalkTarget::Accounts, "accounts")] {

@@ -14,6 +14,7 @@ use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
 use crate::listing::CursorPage;
+use crate::revocations::Revocation;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Done, Operation, OperationEffect,
     OperationMetadata, OperationResult, OperationTarget,
@@ -50,6 +51,32 @@ pub(super) fn rules_name(scope: Option<&str>) -> &str {
     scope.unwrap_or(HostRules::ALL)
 }
 
+impl AdminContext {
+    /// Has the rules with this name refuse an address, or no longer. Returns whether they have refused it before.
+    pub(crate) async fn set_banned(
+        &self,
+        scope: &str,
+        person: &BareJid,
+        is_banned: bool,
+    ) -> OperationResult<bool> {
+        let change = |rules: &mut HostRules| {
+            if is_banned {
+                rules.banned.insert(person.to_string());
+            } else {
+                rules.banned.remove(person.as_str());
+            }
+            Ok(())
+        };
+        let earlier = self.catalog_sync.change_rules(scope, change).await?;
+        self.revocations.record(Revocation::Ban {
+            scope: scope.to_owned(),
+            person: self.recorded_name(person),
+            is_banned,
+        });
+        Ok(earlier.banned.contains(person.as_str()))
+    }
+}
+
 /// Lift a ban. Removed data is not restored
 ///
 /// An account that is also suspended, or whose person has left, stays disabled.
@@ -81,17 +108,7 @@ impl Operation for Unban {
         if !is_listed && origin(context, caller, &jid)? == AccountOrigin::Local {
             return unban_account(context, caller, &jid).await;
         }
-        let unban = |rules: &mut HostRules| {
-            rules.banned.remove(jid.as_str());
-            Ok(())
-        };
-        if context
-            .catalog_sync
-            .change_rules(rules_name(scope.as_deref()), unban)
-            .await?
-            .banned
-            .contains(jid.as_str())
-        {
+        if context.set_banned(rules_name(scope.as_deref()), &jid, false).await? {
             return recheck_rooms(context, &jid).await;
         }
         let extent =

@@ -15,6 +15,7 @@ use super::space::size;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
+use crate::revocations::Revocation;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget, ResultPage,
@@ -22,7 +23,7 @@ use crate::{
 
 /// The name of an uploaded file. A link is read as the name in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UploadName(String);
+pub struct UploadName(pub(crate) String);
 
 impl FromStr for UploadName {
     type Err = &'static str;
@@ -199,7 +200,11 @@ impl Operation for Delete {
         let name = self.file.0;
         let account = self.account.map(|account| account.to_string());
         let whose: String = account.iter().map(|account| format!(" of {account}")).collect();
-        let mut deleted = uploaded_files(context)?.delete(name, account, caller.domain.clone()).await?;
+        let mut deleted =
+            uploaded_files(context)?.delete(name.clone(), account, caller.domain.clone()).await?;
+        if !deleted.files.is_empty() {
+            context.revocations.record(Revocation::File { name });
+        }
         let entry =
             |file: UploadedFile| FileEntry { is_version_kept: deleted.are_versions_kept, ..file.into() };
         deleted.files.pop().map(entry).ok_or_else(|| {

@@ -9,10 +9,28 @@ use stentor_xmpp::Jid;
 
 use crate::cli::{plural, table};
 use crate::inputs::{AnyJid, DomainInput};
+use crate::revocations::Revocation;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Done, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
+
+impl AdminContext {
+    /// Blocks another server, or lifts its block. Returns whether it was blocked before.
+    pub(crate) async fn set_blocked(&self, domain: &str, is_blocked: bool) -> OperationResult<bool> {
+        let change = |rules: &mut HostRules| {
+            if is_blocked {
+                rules.blocked.insert(domain.to_owned());
+            } else {
+                rules.blocked.remove(domain);
+            }
+            Ok(())
+        };
+        let earlier = self.catalog_sync.change_rules(HostRules::ALL, change).await?;
+        self.revocations.record(Revocation::Block { domain: domain.to_owned(), is_blocked });
+        Ok(earlier.blocked.contains(domain))
+    }
+}
 
 /// Block another server and its subdomains, on all cluster members. Its connections are closed
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -40,11 +58,7 @@ impl Operation for Block {
                  settings under [components], and restart the server"
             )));
         }
-        let block = |rules: &mut HostRules| {
-            rules.blocked.insert(domain.clone());
-            Ok(())
-        };
-        context.catalog_sync.change_rules(HostRules::ALL, block).await.and(Done::OK)
+        context.set_blocked(&domain, true).await.and(Done::OK)
     }
 
     fn format_output(&self, _: &Done) -> Vec<String> {
@@ -76,13 +90,8 @@ impl Operation for Unblock {
                 "{domain} is listed in the setting federation.blocked; remove it from the configuration"
             )));
         }
-        let unblock = |rules: &mut HostRules| {
-            rules.blocked.remove(&domain);
-            Ok(())
-        };
-        let earlier = context.catalog_sync.change_rules(HostRules::ALL, unblock).await?;
         // A domain's own block can go while its parent is blocked, so that both can be removed in any order.
-        if earlier.blocked.contains(&domain) {
+        if context.set_blocked(&domain, false).await? {
             return Done::OK;
         }
         Err(ControlError::not_found(match blocked_parent(context, &domain) {

@@ -203,6 +203,11 @@ impl Operation for Import {
         if let Some(group) = group_jid(&owner) {
             return Ok(json!((context.import_group(&group, &batch).await?, false)));
         }
+        if let EntityKey::User(person) = &key
+            && super::erasure::may_be_erased_here(context, person).await?
+        {
+            return Ok(json!((stentor_transfer::ImportProgress::Erased, false)));
+        }
         if let Some(TransferRecord::Credentials(credentials)) = batch.pieces.last_mut()
             && let Some(password) = credentials.password.take()
             && let Some(derived) = context.administration.derive_keys(password).await

@@ -291,6 +291,7 @@ impl Operation for Remove {
                 .await;
         }
         erasure::check_erasable(context, jid)?;
+        let created = context.creation_time(jid).await?;
         let removal = match self.remove_account(context, caller).await {
             Err(error) if error.kind != ControlErrorKind::NotFound => return Err(error),
             removal => removal,
@@ -303,12 +304,16 @@ impl Operation for Remove {
             Ok(done) => done,
             Err(error) => {
                 let warnings = Vec::from_iter(invited_people::erase(context, jid).await?);
-                if !was_removed {
-                    return if warnings.is_empty() { Err(error) } else { Ok(Done { done: true, warnings }) };
+                if !was_removed && warnings.is_empty() {
+                    return Err(error);
                 }
                 Done { done: true, warnings }
             }
         };
+        context.revocations.record_erasure(jid, created);
+        if created.is_none() && !was_removed {
+            return Ok(done);
+        }
         let erased = erasure::erase_everywhere(context, caller, jid).await;
         done.warnings.extend(erased.map_err(|error| ControlError {
             message: format!(

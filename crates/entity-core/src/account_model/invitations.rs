@@ -18,7 +18,7 @@ use stentor_engine::{Collection, Effects, QueryResult, StoreQuery, StoredRecord}
 use stentor_upload::percent_encode;
 
 /// The collection of all invitation records. A key is a sequence of parts, and its first part names the list.
-const INVITED: Collection = Collection("invited");
+pub const INVITED: Collection = Collection("invited");
 /// The records of earlier versions, each under its token.
 const BY_TOKEN: Collection = Collection("invitations");
 /// Ends each part of a key. XML cannot contain this character, so no name does.

@@ -21,5 +21,6 @@ pub use memberships::{GroupMemberships, RestrictionScope};
 pub use password_change::{PASSWORD_WAS_RESET, is_new_password};
 pub use records::{CREDENTIALS, GUEST_CREDENTIALS, ROLE, SUSPENDED, collection};
 pub use removed::{
-    NOT_ERASED, REMOVED, UploadCleanup, is_issued_before_removal, is_name_reserved, removed_name_query,
+    NOT_ERASED, REMOVED, UploadCleanup, is_imported_removal, is_issued_before_removal, is_name_reserved,
+    removed_name_query,
 };

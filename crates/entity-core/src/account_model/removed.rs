@@ -27,6 +27,11 @@ pub fn is_name_reserved(result: Option<&QueryResult>, host: Option<&HostProfile>
     removed.zip(host).is_none_or(|(at, host)| unix.saturating_sub(at) / 86_400_000 < host.removed_name_days)
 }
 
+/// True if this record of [`REMOVED`] has come with an import, so that the account was removed at another server.
+pub fn is_imported_removal(removed: &StoredRecord) -> bool {
+    stored::decode::<serde_json::Value>(&removed.value).is_some_and(|record| record.get("imported").is_some())
+}
+
 /// True if a token from this second (`iat`) is older than the last removal of an account with its name. `removed` is the
 /// record of [`removed_name_query`], and `created` the [`CreationRecord`] of the name's present account.
 ///

@@ -2,6 +2,8 @@
 //!
 //! Its records are the tokens of the API and the list of administrators. Its log is the audit log. Members read both
 //! straight from the store. The entity only puts the writes in order, and does not look into the values.
+//!
+//! A second entity of this kind has the log of revocations, which members copy to files so that a restore can keep them.
 
 use crate::protocol::InternalElement;
 use crate::state::PendingQueries;
@@ -11,12 +13,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use stentor_engine::{
     Collection, CommandReply, Effects, Entity, EntityCommand, EntityEvent, EntityKey, Epoch, IDLE_RECORD,
-    LOG, LogAppend, LogId, Now, QueryResult, RequestId, StoreQuery, StoreWrite,
+    LOG, LogAppend, LogId, Now, Precondition, QueryResult, RequestId, StoreQuery, StoreWrite,
 };
 use stentor_xmpp::{BareJid, IqType, Stanza};
 
 /// The address of the registry. No stanza reaches a service with such a localpart.
 pub const ADDRESS: &str = "+admin@stentor.invalid";
+/// The address of the entity with the log of revocations. Members of 0.5.0 do not know it.
+pub const REVOCATIONS_ADDRESS: &str = "+revocations@stentor.invalid";
 /// All its records. A name begins with the record's kind.
 pub const RECORDS: Collection = Collection("registry");
 /// The number of entries that each domain has in the audit log.
@@ -26,6 +30,7 @@ const AUDIT_COUNTS: Collection = Collection("audit");
 pub const AUDIT_ENTRIES_MAX: u64 = 1_000_000;
 /// Entries that are removed at once. Further ones follow with the next entry.
 const REMOVAL_BATCH_MAX: u32 = 8;
+const IDLE_VALUE: &str = "{\"v\":1}";
 /// The domain of entries about the whole server.
 const SERVER_SCOPE: &str = "*";
 
@@ -34,6 +39,22 @@ pub fn key() -> EntityKey {
     static KEY: LazyLock<EntityKey> =
         LazyLock::new(|| EntityKey::Service(BareJid::parse(ADDRESS).expect("the constant is an address")));
     KEY.clone()
+}
+
+/// The key of the entity with the log of revocations.
+pub fn revocations_key() -> EntityKey {
+    EntityKey::Service(BareJid::parse(REVOCATIONS_ADDRESS).expect("the constant is an address"))
+}
+
+/// The writes that continue a log after this position, with an empty entry.
+pub fn skip_to(position: LogId) -> [StoreWrite; 2] {
+    let idle = StoreWrite::Put {
+        collection: LOG,
+        key: IDLE_RECORD.into(),
+        value: IDLE_VALUE.into(),
+        expect: Precondition::Any,
+    };
+    [idle, StoreWrite::Append(LogAppend { id: position.next(), contact: None, value: "{}".into() })]
 }
 
 /// A request to the registry.
@@ -53,6 +74,8 @@ pub enum RegistryRequest {
     },
     /// Replaces the entry with this id.
     Amend(u64, String),
+    /// Continues the log after this position, unless it is there already. Only for the log of revocations.
+    SkipTo(u64),
 }
 
 impl RegistryRequest {
@@ -120,7 +143,7 @@ impl AdminRegistry {
             RegistryRequest::Append { domain, value } => {
                 if position == LogId(0) {
                     // The log has nothing to send, so no start needs to load this entity.
-                    effects.put(LOG, IDLE_RECORD, "{\"v\":1}");
+                    effects.put(LOG, IDLE_RECORD, IDLE_VALUE);
                 }
                 let id = position.next();
                 self.position = Some(id);
@@ -131,6 +154,15 @@ impl AdminRegistry {
             }
             RegistryRequest::Amend(id, value) => {
                 effects.write(StoreWrite::Amend { id: LogId(id), value: Some(value.into()) });
+                CommandReply::Done
+            }
+            RegistryRequest::SkipTo(id) => {
+                if position < LogId(id) {
+                    self.position = Some(LogId(id).next());
+                    for write in skip_to(LogId(id)) {
+                        effects.write(write);
+                    }
+                }
                 CommandReply::Done
             }
         };

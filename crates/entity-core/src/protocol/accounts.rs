@@ -66,6 +66,8 @@ elements! { "urn:stentor:clients:1";
         only_leaver: bool = FlagAttribute("leaver", "1"),
         only_ban: bool = FlagAttribute("ban", "1"),
     }
+    /// Ends all access that does not need the password. Only the replay after a restore sends it.
+    LogOutEverywhere = "log-out" -> () {}
     /// Deletes the account so that it can be restored until `erase_at`, in milliseconds since 1970 UTC.
     TrashAccount = "trash" -> () { erase_at: u64 = "erase-at" }
     /// Undoes [`TrashAccount`].
@@ -80,7 +82,7 @@ elements! { "urn:stentor:clients:1";
 
 one_of! {
     /// A request about an account's access.
-    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableIfAllowed, TrashAccount, RestoreAccount, GetAccountState
+    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableIfAllowed, LogOutEverywhere, TrashAccount, RestoreAccount, GetAccountState
 }
 
 elements! { "urn:stentor:reset:1";
@@ -147,7 +149,7 @@ elements! { super::ADMIN;
     SetRole = "role" -> () { record: String = TextContent }
 }
 
-/// The namespace of the notices from an account to its own process.
+/// The namespace of the notices from an entity to its own process.
 const NOTICES: &str = "urn:stentor:notices:1";
 
 elements! { NOTICES;
@@ -155,6 +157,12 @@ elements! { NOTICES;
     SelfRemovalNotice = "self-removal" {}
     /// The account is new or gone, or its names may have changed.
     NameChangeNotice = "name-change" {}
+    /// The account's password, generation or causes of disabling have changed.
+    AccessChangeNotice = "access-change" {}
+    /// A device has lost its access to the account, which was `created` at this time.
+    DeviceRevocationNotice = "device-revocation" { id: String, created: u64 }
+    /// From a room: it has banned somebody, or lifted the ban.
+    RoomBanNotice = "room-ban" { person: String, is_banned: bool = FlagAttribute("banned", "true") }
     /// The account has refused a message, because its inbox is full, or with `is_outbox` its outbox.
     FullQueueNotice = "full-queue" { is_outbox: bool = FlagAttribute("outbox", "true") }
 }

@@ -234,7 +234,7 @@ pub(crate) async fn page(
 }
 
 /// Runs queries directly on the store. It does not need the runtime, which starts only when the domains are known.
-pub(crate) async fn read(
+pub async fn read(
     store: &Store,
     owner: EntityKey,
     queries: Vec<StoreQuery>,

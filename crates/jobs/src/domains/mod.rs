@@ -13,8 +13,8 @@ mod rules;
 mod sync;
 mod worker;
 
-pub use catalog::{CatalogChanges, last_removal, read_all, salt, state_name};
-pub(crate) use catalog::{page, read};
+pub(crate) use catalog::page;
+pub use catalog::{CatalogChanges, last_removal, read, read_all, salt, state_name};
 pub use changes::DomainAddition;
 pub use members::LocalClusterMember;
 pub use sync::{CatalogSync, check_configuration};

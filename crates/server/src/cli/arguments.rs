@@ -159,10 +159,14 @@ pub enum LocalCommand {
     ///
     /// The backup may come from a different storage engine. The store's folder must be empty, or not exist.
     /// A scheduled backup also restores the uploaded files, and replaces a store that has no accounts.
+    /// Later revocations, changed passwords, bans, suspensions and erasures still hold, and are listed.
     Restore {
         /// The folder of a scheduled backup, the file that `stentor backup` wrote, or - for standard input
         #[arg(value_name = "FILE")]
         path: PathBuf,
+        /// Go back entirely: also to the passwords, tokens, bans and erased people of the backup
+        #[arg(long, conflicts_with = "list_undone")]
+        undo_revocations: bool,
         /// Restore nothing. Compare the backup with this later one, and print the commands that repeat the deletions,
         /// erasures, bans and suspensions between them
         #[arg(long, value_name = "LATER")]

@@ -16,6 +16,7 @@ mod public_address;
 mod reference;
 mod restore;
 mod restore_folder;
+mod restore_revocations;
 mod restore_undone;
 mod script;
 mod setup;
@@ -95,10 +96,10 @@ fn run(options: &GlobalOptions, matches: &ArgMatches, output: &CliOutput) -> Res
         LocalCommand::Check { what: Some(CheckCommand::Calls) } => check::calls::run(&source, output),
         LocalCommand::Cluster(command) => run_cluster(command, output),
         LocalCommand::Backup { path } => backup::run(&source, &path, output),
-        LocalCommand::Restore { path, list_undone: None } => {
-            restore::run(&source.read()?.config, &path, output)
+        LocalCommand::Restore { path, undo_revocations, list_undone: None } => {
+            restore::run(&source.read()?.config, &path, undo_revocations, output)
         }
-        LocalCommand::Restore { path, list_undone: Some(later) } => {
+        LocalCommand::Restore { path, list_undone: Some(later), .. } => {
             restore_undone::run(&path, &later, output)
         }
         LocalCommand::Store(StoreCommand::Check) => store::check(&source, output),

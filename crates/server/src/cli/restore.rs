@@ -21,7 +21,7 @@ use stentor_store::{
 };
 
 use super::progress::{ByteProgress, CountingIo};
-use super::restore_folder;
+use super::{restore_folder, restore_revocations};
 use crate::wiring::{self, SharedDatabase};
 
 /// The number of accounts that are read in one page.
@@ -29,7 +29,12 @@ const ACCOUNTS_PAGE: usize = 1_000;
 
 /// Creates the store of `config` from the backup at `path`. `-` is the standard input. A folder is a scheduled backup,
 /// which also has the uploaded files.
-pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<(), CliError> {
+pub(super) fn run(
+    config: &Config,
+    path: &Path,
+    undoes_revocations: bool,
+    output: &CliOutput,
+) -> Result<(), CliError> {
     // The store's own lock would refuse too, but this message says what to do.
     if ControlClient::connect(&config.control.socket).is_ok() {
         return Err(CliError::new(
@@ -39,8 +44,10 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
     }
     if path == Path::new("-") || !path.is_dir() {
         let (location, rows) = restore_store(config, path, output)?;
-        let data = serde_json::json!({ "rows": rows, "store": location });
-        return output.print(&data, |_| vec![format!("{location}: {rows} rows")]);
+        let kept = restore_revocations::keep(config, path, undoes_revocations, output)?;
+        let data = serde_json::json!({ "rows": rows, "store": location, "kept": kept });
+        return output
+            .print(&data, |_| restore_revocations::lines(format!("{location}: {rows} rows"), &kept));
     }
     let backup = restore_folder::open_verified(path)?;
     restore_folder::set_aside_unused_store(config, output)?;
@@ -48,12 +55,14 @@ pub(super) fn run(config: &Config, path: &Path, output: &CliOutput) -> Result<()
     // The files come first. So a store exists only once everything is there, and a failed restore can be repeated.
     restore_folder::restore_uploads(config, &backup, output)?;
     let (location, rows) = restore_store(config, &backup.store_file(), output)?;
+    let kept = restore_revocations::keep(config, path, undoes_revocations, output)?;
     let warned = restore_folder::warn_of_missing_secret(config, output);
     chown_like(&config.store.path, &config.data)?;
     warned?;
     let files = backup.manifest.files;
-    let data = serde_json::json!({ "rows": rows, "store": location, "files": files });
-    output.print(&data, |_| vec![format!("{location}: {rows} rows, {}", plural(files, "uploaded file"))])
+    let data = serde_json::json!({ "rows": rows, "store": location, "files": files, "kept": kept });
+    let restored = format!("{location}: {rows} rows, {}", plural(files, "uploaded file"));
+    output.print(&data, |_| restore_revocations::lines(restored.clone(), &kept))
 }
 
 /// Fails if the store has data, as restoring the file at `path` would.
@@ -118,11 +127,6 @@ fn restore_store(config: &Config, path: &Path, output: &CliOutput) -> Result<(St
         );
         output.print_warning(&text, None);
     }
-    output.print_warning(
-        "deletions, erasures, bans and suspensions since this backup are undone. If you have a later backup, \
-         `stentor restore BACKUP --list-undone LATER` lists the commands that repeat them",
-        None,
-    );
     if !has_secret {
         let text = format!(
             "this backup is from an older version, and does not contain the server's secret: before \
@@ -151,7 +155,7 @@ fn restore_secret(config: &Config, secret: Option<StoreSecret>) -> Result<bool, 
 }
 
 /// The secret with which the server would start. `None` if it would make a new one.
-fn stored_secret(config: &Config) -> Result<Option<StoreSecret>, CliError> {
+pub(super) fn stored_secret(config: &Config) -> Result<Option<StoreSecret>, CliError> {
     if config.store.embedded().is_none()
         && let Some(secret) = open_shared(config)?.stored_secret().map_err(|error| unavailable(&error))?
     {

@@ -53,4 +53,4 @@ pub(crate) use postgres::database;
 pub(crate) use secret::{replace_secret, secret_in};
 pub(crate) use served::LiveDomainTable;
 pub(crate) use settings::{address_limits, call_servers, derive, hosts, session_limits, stream_settings};
-pub(crate) use web::{accept_web, bind_web_ports};
+pub(crate) use web::{bind_web_ports, start_web};

@@ -15,7 +15,6 @@ use stentor_net::{
 };
 use stentor_runtime::{RelayHandler, Runtime};
 use stentor_upload::UploadSigningKey;
-use tokio::task::JoinHandle;
 
 use super::error::{ServeError, unusable_file};
 use super::invitation_page::invitation_pages;
@@ -52,20 +51,20 @@ pub(crate) fn bind_web_ports(config: &Config) -> Result<Vec<BoundPort>, ServeErr
     Ok(bound)
 }
 
-/// Accepts connections of browsers. Also returns the uploaded files, if the port is open. The page of
+/// Starts the web server if it has a port. Returns what accepts its connections, and the uploaded files. The page of
 /// accounts works once `context` is set.
-pub(crate) fn accept_web(
-    ports: Vec<BoundPort>,
+pub(crate) fn start_web(
+    ports: &[BoundPort],
     config: &Config,
     key: UploadSigningKey,
     runtime: &Arc<Runtime>,
     services: &Arc<SessionServices>,
     context: &Arc<OnceLock<AdminContext>>,
-) -> Result<(Vec<JoinHandle<()>>, Option<UploadAdmin>), ServeError> {
+) -> Result<Option<(Arc<WebAcceptor>, UploadAdmin)>, ServeError> {
     if ports.is_empty() {
         // There are no uploads to delete. Without a handler, the runtime would queue the removed accounts.
         runtime.shared().set_removal_handler(Box::new(|_| {}));
-        return Ok((Vec::new(), None));
+        return Ok(None);
     }
     let (limits, relayed_max) = limits(&config.web, process::streams_allowed(config.limits.streams_max));
     let bosh = bosh(runtime, services, limits.bosh_sessions_max, relayed_max);
@@ -83,12 +82,7 @@ pub(crate) fn accept_web(
         pages.accept(connection.address(), purpose, Box::new(move || adopt_connection(connection)));
     };
     let web = Arc::new(WebAcceptor::new(Arc::clone(services), config.web.proxies.clone(), limits, forward));
-    let accepting = crate::serve::accept(ports, |listener| {
-        let web = Arc::clone(&web);
-        let runtime = Arc::clone(runtime);
-        async move { web.run(&listener, &runtime).await }
-    })?;
-    Ok((accepting, Some(uploaded)))
+    Ok(Some((web, uploaded)))
 }
 
 /// The limits of the port, and that of requests between members. Those that are not set grow with the number of

@@ -2,6 +2,7 @@
 
 mod dry_run;
 mod ejabberd;
+mod erased_people;
 mod former_people;
 mod reports;
 mod second_run;

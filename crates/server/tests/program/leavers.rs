@@ -170,8 +170,8 @@ fn ways_back_warn_about_a_ban_a_mix_up_and_a_reversed_move() {
     let warns =
         |report: Value, text: &str| assert!(report["warnings"].to_string().contains(text), "{report}");
     warns(run(&server, "user restore troll@"), "was not deleted, and stays disabled");
-    warns(import(&server, "Username\ntroll\n", &["--enable-listed"]), "banned for “spam”: troll@");
-    warns(run(&server, "user enable-many troll@"), "banned for “spam”: troll@");
+    warns(import(&server, "Username\ntroll\n", &["--enable-listed"]), "(banned for “spam”)");
+    assert_fails(&server, &complete("user enable-many troll@"), "banned for “spam”");
     stop(server);
 }
 

@@ -54,6 +54,7 @@ mod released;
 mod reloads;
 mod report_pages;
 mod restricted_groups;
+mod revocations;
 mod rooms;
 #[path = "../../../http/tests/it/public/s3.rs"]
 mod s3;

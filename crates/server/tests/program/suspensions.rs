@@ -8,7 +8,7 @@ use crate::console_client::{ConsoleFixture, between, encoded, exchange};
 use crate::console_steps::ConsoleUser;
 use crate::domains::{assert_fails, stop};
 use crate::leavers::{UNDO, complete, create_accounts, is_disabled, run};
-use crate::sheet::{apply, import};
+use crate::sheet::apply;
 
 const ALL: &str = "sara@ tom@ troll@";
 
@@ -18,7 +18,7 @@ fn summer_break(server: &CheckedServer) {
     run(server, &format!("group create coaches@ {ALL}"));
     run(server, "user disable tom@ --reason Safeguarding");
     run(server, "user ban troll@");
-    run(server, &format!("user disable-many {ALL} --cause left --reason Summer"));
+    run(server, &format!("user disable-many {ALL} --reason Summer"));
 }
 
 fn state(server: &CheckedServer, username: &str) -> Value {
@@ -59,38 +59,38 @@ fn cause_survives_a_later_disabling_a_deletion_and_an_export() {
     let other = CheckedServer::start(&[]);
     other.run_json(&["import", server.folder().join("moved").to_str().unwrap()]);
     assert_eq!(["sara", "tom", "troll"].map(|username| state(&other, username)), expected);
+    run(&other, "user unban troll@");
+    assert_eq!(state(&other, "troll"), json!(["left", "Summer"]));
     stop(other);
-
-    run(&server, "user unban troll@");
-    run(&server, "user disable troll@");
-    assert_eq!(state(&server, "troll"), json!(["left", null]));
     stop(server);
 }
 
 #[test]
-fn enabling_many_names_the_others_first_and_can_leave_them_out() {
+fn each_step_lifts_only_its_own_cause() {
     let server = CheckedServer::start(&[]);
     summer_break(&server);
-    for named in ["was suspended for “Safeguarding”: tom@", "was banned: troll@"] {
-        assert_fails(&server, &complete(&format!("user enable-many {ALL} --stop-on-warning")), named);
-    }
-    assert_eq!(disabled(&server), [true; 3]);
+    run(&server, "user ban tom@ --reason Spam");
+    let others =
+        json!([{"cause": "suspended", "reason": "Safeguarding"}, {"cause": "left", "reason": "Summer"}]);
+    assert_eq!(run(&server, "user show tom@")["disabled"]["others"], others);
+    assert!(printed(&server, "user unban tom@").contains("suspended for “Safeguarding”"));
+    assert_eq!(state(&server, "tom"), json!(["suspended", "Safeguarding"]));
+
+    // The options of 0.5.0 are still accepted.
     let output = printed(&server, &format!("user enable-many {ALL} --only-leavers --stop-on-warning"));
     assert!(output.contains("tom@example.org: it is suspended for “Safeguarding”"), "{output}");
     assert_eq!(disabled(&server), [false, true, true]);
+    assert_fails(&server, &complete("user enable troll@"), "until you lift the ban");
 
-    run(&server, "user disable sara@");
-    let file = "Username\nsara\ntom\ntroll\n";
-    let preview = import(&server, file, &["--enable-listed"]);
-    let kinds = Vec::from_iter(
-        preview["enabled"].as_array().unwrap().iter().map(|person| &person["consequences"][0]),
-    );
-    assert_eq!(kinds, ["leaver-returns", "suspension-ends", "ban-ends"]);
-    let report = apply(&server, file, &["--enable-listed", "--only-leavers"]);
+    run(&server, "user disable sara@ --cause left");
+    let report = apply(&server, "Username\nsara\ntom\ntroll\n", &["--enable-listed"]);
     assert!(report["warnings"].to_string().contains("(suspended for “Safeguarding”)"), "{report}");
     assert_eq!(disabled(&server), [false, true, true]);
 
-    run(&server, &format!("user enable-many {ALL}"));
+    run(&server, "user disable troll@");
+    assert!(printed(&server, "user enable troll@").contains("is banned"));
+    run(&server, "user unban troll@");
+    run(&server, "user enable tom@");
     assert_eq!(disabled(&server), [false; 3]);
     stop(server);
 }
@@ -113,14 +113,12 @@ fn console_shows_the_cause_before_the_click() {
         others.contains("Safeguarding") && others.contains("troll@") && !others.contains("sara@"),
         "{others}"
     );
-    for page in [&form, &admin.open("spreadsheet")] {
-        let checkbox = page.split('<').rfind(|element| element.contains("name=\"only_leavers\"")).unwrap();
-        assert!(checkbox.contains(" checked"), "{checkbox}");
-    }
-    admin.submit(&form, "only_leavers=true&stop_on_warning=true");
+    admin.submit(&form, "");
     assert_eq!(disabled(&console.server), [false, true, true]);
-    let form = admin.follow(&admin.open("accounts?show=sara@example.org"), "Disable");
-    assert!(form.contains("<option selected>suspended</option>"), "{form}");
+    admin.submit(&admin.follow(&admin.open("accounts?show=sara@example.org"), "Disable"), "");
+    assert_eq!(state(&console.server, "sara"), json!(["suspended", null]));
+    admin.submit(&admin.follow(&admin.open("accounts?show=troll@example.org"), "Lift the ban"), "");
+    assert!(!is_disabled(&console.server, "troll"));
     console.stop(&[]);
 }
 

@@ -1,4 +1,4 @@
-//! The manual's steps after a restore repeat the deletions and bans since the backup.
+//! Without the record of revocations, `--list-undone` finds the deletions and bans between two backups.
 
 use std::fs;
 use std::path::Path;
@@ -80,7 +80,7 @@ fn listed_commands_repeat_what_a_restore_has_undone() {
     let today = observed(&server);
     assert_eq!(today["texts"], json!([false, true, true, false]));
 
-    assert!(MANUAL.contains("--list-undone") && MANUAL.contains("sudo sh repeat.sh"));
+    assert!(MANUAL.contains("--list-undone LATER > repeat.sh"));
     let script = server.command(&["restore", "yesterday", "--list-undone", "today"]).stdout;
     fs::write(server.folder().join("repeat.sh"), &script).unwrap();
     let backup = server.folder().join("yesterday");

@@ -110,8 +110,14 @@ impl CheckedServer {
     }
 
     /// Kills the process by `kill -9`, and starts another one with the same data.
-    pub fn kill_and_restart(mut self) -> Self {
+    pub fn kill_and_restart(self) -> Self {
+        self.kill_and_restart_after(|_| {})
+    }
+
+    /// Kills the process by `kill -9`, calls `meanwhile`, and starts another process.
+    pub fn kill_and_restart_after(mut self, meanwhile: impl FnOnce(&Self)) -> Self {
         self.kill();
+        meanwhile(&self);
         Self::run(Arc::clone(&self.folder), Arc::clone(&self.ca), self.settings.clone())
     }
 

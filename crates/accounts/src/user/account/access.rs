@@ -8,6 +8,7 @@ use stentor_engine::{Effects, EntityKey, InjectedBugs, Now, StoredRecord};
 use stentor_entity_core::account_model::collection::{CLIENTS, STATE};
 use stentor_entity_core::account_model::status::{GENERATION, GenerationRecord};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::AccessChangeNotice;
 use stentor_entity_core::protocol::invitations::GenerationEndNotice;
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StreamError, is_guest};
@@ -77,6 +78,13 @@ impl User {
         self.end_generation(now, effects);
     }
 
+    /// Tells the process of a change of access, so that a restore can keep it.
+    pub(in crate::user) fn report_access(&self, notice: &impl InternalElement, effects: &mut Effects) {
+        if self.account.is_some() && !is_guest(&self.jid) {
+            effects.call(notice.to_iq().with_from(self.jid.to_jid()));
+        }
+    }
+
     /// Ends the account's grants ([`stentor_entity_core::account_model::status`]). The host removes its invitations.
     fn end_generation(&mut self, now: Now, effects: &mut Effects) {
         if is_guest(&self.jid) {
@@ -86,6 +94,7 @@ impl User {
             account.generation_since = now.unix;
             effects.put(STATE, GENERATION, stored::encode(&GenerationRecord { v: 1, since: now.unix }));
         }
+        self.report_access(&AccessChangeNotice {}, effects);
         self.revoke_all_preauth_tokens(effects);
         let host = self.jid.to_domain();
         let report = GenerationEndNotice {}.to_message(&self.jid, &host);

@@ -12,7 +12,7 @@ use stentor_entity_core::account_model::{
     DISABLED, DisableCause, DisabledBy, DisabledRecord, Disabling, ExternalIdentity,
 };
 use stentor_entity_core::groups::GroupMemberState;
-use stentor_entity_core::protocol::accounts::{AccountState, EnableIfAllowed};
+use stentor_entity_core::protocol::accounts::{AccessChangeNotice, AccountState, EnableIfAllowed};
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
 
@@ -147,6 +147,7 @@ pub(super) fn put_remaining(user: &mut User, now: Now, remaining: DisabledRecord
     } else {
         user.set_disabled(now, Some(remaining), effects);
     }
+    user.report_access(&AccessChangeNotice {}, effects);
 }
 
 /// The response that says whether the account is disabled.

@@ -15,8 +15,9 @@ use stentor_entity_core::account_model::collection::{ACCOUNT, CLIENTS};
 use stentor_entity_core::account_model::{CREDENTIALS, DisableCause, Disabling};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{
-    AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse, DisableAccount,
-    RESOURCE_ID_PREFIX, RecordBoundResource, RemoveDevice, TrashAccount,
+    AccessRequest, ChosenResource, DeviceInfo, DeviceList, DeviceLogin, DeviceLoginResponse,
+    DeviceRevocationNotice, DisableAccount, RESOURCE_ID_PREFIX, RecordBoundResource, RemoveDevice,
+    TrashAccount,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
 use stentor_entity_core::transfer::Importer as _;
@@ -67,6 +68,10 @@ fn change(
             user.record_use(effects);
             let disabling = Disabling::new(cause.unwrap_or(DisableCause::Suspended), reason.as_deref());
             disabled::disable(user, now, disabling, all, effects);
+        }
+        AccessRequest::LogOutEverywhere(_) if user.account.is_some() => {
+            let error = StreamError::new(StreamCondition::Reset).with_text("log in again");
+            user.end_access(now, AccessScope::Account { except: None, installations: all }, &error, effects);
         }
         AccessRequest::TrashAccount(TrashAccount { erase_at }) if user.account.is_some() => {
             user.confirm_deletion(effects);
@@ -134,7 +139,10 @@ fn login(
         assign_name(user, &tag, &mut client, true);
     }
     match given.used {
-        Some(number) if given.forgets => client.revoke_token(&number),
+        Some(number) if given.forgets => {
+            client.revoke_token(&number);
+            report_revocation(user, &given.id, effects);
+        }
         Some(number) => client.record_token_use(&number),
         None => {}
     }
@@ -259,7 +267,13 @@ pub(super) fn remove_client(
         user.emit(now, AccountFact::ClientsReplaced(&is_removed), effects);
     }
     user.end_access(now, AccessScope::Devices(&is_removed), &removed_error(), effects);
+    report_revocation(user, id, effects);
     Ok(())
+}
+
+fn report_revocation(user: &User, device_id: &str, effects: &mut Effects) {
+    let created = user.account.as_ref().map_or(0, |account| account.created);
+    user.report_access(&DeviceRevocationNotice { id: device_id.to_owned(), created }, effects);
 }
 
 /// The resources that a name in a device's id stands for: those of the push registrations that were made under it, or

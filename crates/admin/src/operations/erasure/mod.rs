@@ -8,7 +8,7 @@ mod nodes;
 mod rooms;
 
 use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{DisableCause, NOT_ERASED};
+use stentor_entity_core::account_model::{DisableCause, NOT_ERASED, is_imported_removal, removed_name_query};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
@@ -101,6 +101,14 @@ pub(super) async fn may_be_erased(context: &AdminContext, person: &BareJid) -> O
     let query = StoreQuery::Record { collection: NOT_ERASED, key: person.local().unwrap_or_default().into() };
     let results = context.read_with_retry(&EntityKey::User(person.to_domain()), vec![query]).await?;
     Ok(!matches!(results[..], [QueryResult::Record(Some(_))]))
+}
+
+/// True if a name [may be erased](may_be_erased), and its account was on this server.
+pub(super) async fn may_be_erased_here(context: &AdminContext, person: &BareJid) -> OperationResult<bool> {
+    let Some(name) = person.local() else { return Ok(false) };
+    let results = context.read(EntityKey::User(person.to_domain()), vec![removed_name_query(name)]).await?;
+    let [QueryResult::Record(Some(removed))] = &results[..] else { return Ok(false) };
+    Ok(!is_imported_removal(removed) && may_be_erased(context, person).await?)
 }
 
 /// The warning of a declaration that names an erased person.

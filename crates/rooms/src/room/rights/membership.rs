@@ -5,6 +5,7 @@ use crate::room::{Room, RoomFact};
 use std::collections::BTreeSet;
 use stentor_engine::{Effects, EntityKey, Now};
 use stentor_entity_core::protocol::InternalElement;
+use stentor_entity_core::protocol::accounts::RoomBanNotice;
 use stentor_entity_core::protocol::rooms::RoomMembershipNotice;
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation};
 use stentor_xmpp::{BareJid, Jid, Stanza};
@@ -39,6 +40,11 @@ impl Room {
         let joined_after =
             if to.affiliation >= RoomAffiliation::Member { self.hidden_until(user).0 } else { 0 };
         let was_member = self.has_membership(user);
+        let is_banned = to.affiliation == RoomAffiliation::Outcast;
+        if is_banned != (before == RoomAffiliation::Outcast) {
+            let notice = RoomBanNotice { person: user.to_string(), is_banned };
+            effects.call(notice.to_iq().with_from(self.jid.to_jid()));
+        }
         self.members.set_affiliation(user, AffiliationRecord { joined_after, ..to }, effects);
         if self.reports_silent_changes() && was_member != self.has_membership(user) {
             self.post_membership(now, user, effects);

@@ -134,6 +134,9 @@ fn import(
         }
         cli_error
     })?;
+    if !arguments.dry_run {
+        run.repeat_erasures()?;
+    }
     let summary = run.into_summary();
     let has_files = summary.report.counts.contains_key("files");
     let mut notes = domains.notes(has_files);

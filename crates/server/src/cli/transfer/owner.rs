@@ -13,7 +13,8 @@ use std::time::Instant;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use stentor_admin::cli::{CliError, CliSession};
-use stentor_admin::operations::transfer;
+use stentor_admin::inputs::AccountJid;
+use stentor_admin::operations::{transfer, users};
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_entities::DryRun;
 use stentor_entity_core::transfer::{ImportWarning, owner_key};
@@ -27,7 +28,7 @@ use stentor_xmpp::BareJid;
 
 use super::domains::SourceDomain;
 use super::renewal::{IN_USE, IncrementalImport, OwnerDiff, USED};
-use super::server::{ProgressTicker, TransferAbortError, call_json, progress, request_file};
+use super::server::{ProgressTicker, TransferAbortError, call, call_json, progress, request_file};
 use super::summary::TransferSummary;
 
 /// The state of a running import, shared by its threads.
@@ -37,6 +38,8 @@ pub(super) struct ImportRun<'a> {
     is_dry_run: bool,
     /// The domains whose import is in the audit log.
     audited_domains: Mutex<BTreeSet<String>>,
+    /// The accounts of the source that were erased here.
+    erased: Mutex<Vec<BareJid>>,
     summary: Mutex<TransferSummary>,
     /// Held while a file is sent, since the server takes one at a time.
     upload_lock: Mutex<()>,
@@ -87,6 +90,7 @@ impl<'a> ImportRun<'a> {
             spool,
             is_dry_run,
             audited_domains: Mutex::default(),
+            erased: Mutex::default(),
             summary: Mutex::new(summary),
             upload_lock: Mutex::default(),
             ticker: ProgressTicker::new(cli_session.output),
@@ -94,6 +98,15 @@ impl<'a> ImportRun<'a> {
             done: AtomicU64::new(0),
             total: spool.lock().added(),
         }
+    }
+
+    /// Erases again the people whom the source still has, since other people's data may have brought theirs back.
+    pub(super) fn repeat_erasures(&self) -> Result<(), CliError> {
+        for person in std::mem::take(&mut *self.erased.lock()) {
+            let erasure = users::Remove { everywhere: true, ..users::Remove::account(AccountJid(person)) };
+            call(self.cli_session, &erasure)?;
+        }
+        Ok(())
     }
 
     pub(super) fn into_summary(self) -> TransferSummary {
@@ -212,6 +225,12 @@ impl<'a> ImportRun<'a> {
                     .lock()
                     .report
                     .record_omitted(owner, if import.is_some() { IN_USE } else { exists });
+                return Ok(false);
+            }
+            if progress == ImportProgress::Erased {
+                let reason = "all of its data: the person was erased here";
+                self.summary.lock().report.record_omitted(owner, reason);
+                self.erased.lock().extend(owner_key(owner).map(|key| key.jid().clone()));
                 return Ok(false);
             }
             if self.is_dry_run
