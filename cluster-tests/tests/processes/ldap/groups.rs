@@ -97,6 +97,34 @@ fn locked_member_keeps_rank_and_restriction() {
 
 #[test]
 #[ignore = "needs OpenLDAP"]
+fn next_class_does_not_get_the_history_and_the_former_one_keeps_its_restriction() {
+    let class = "cn=6a,ou=groups,dc=test";
+    let entries = ["juliet", "nurse", "romeo"].map(user_entry).concat() + &group(class, &[&dn("juliet")]);
+    let slapd = Slapd::start("", &entries);
+    let server = start(&settings(&slapd, NO_ROUNDS, "group_base = 'ou=groups,dc=test'\ngroup_rooms = true"));
+    let run = |command: &str| run_command(&server, command).unwrap();
+    let hides_history = || run("room show 6a@rooms.DOMAIN")["settings"]["hidehistory"].clone();
+    let expect_kept_restriction = |name: &str| {
+        eventually(|| run(&format!("user show {name}@DOMAIN")), |user| user["keeps_restriction"] == true);
+    };
+    run("group change 6a@DOMAIN --restricted");
+    expect_room(&server, "6a", "juliet");
+    let before = hides_history();
+
+    slapd.change(&format!("dn: {class}\nchangetype: modify\nreplace: member\nmember: {}\n\n", dn("romeo")));
+    sync(&server);
+    expect_room(&server, "6a", "romeo");
+    assert_ne!(hides_history(), before);
+    expect_kept_restriction("juliet");
+
+    // The new entry has another id, so it is another group.
+    slapd.change(&(format!("dn: {class}\nchangetype: delete\n\n") + &group(class, &[&dn("romeo")])));
+    assert_eq!(names(&sync(&server), "groups_removed"), ["6a"]);
+    expect_kept_restriction("romeo");
+}
+
+#[test]
+#[ignore = "needs OpenLDAP"]
 fn posix_groups_have_their_primary_members() {
     let account = |(name, group)| {
         user_entry_with(

@@ -192,7 +192,12 @@ fn perform(scenario: &mut Scenario, step: &Step) {
                 .command(&client(person), EntityCommand::Request(KeepRestriction { is_kept: false }.to_iq()));
             return;
         }
-        Step::Reload(person) => return scenario.reloads(&client(person)),
+        Step::Reload(person) => {
+            scenario.reloads(&client(person));
+            scenario.advance_time(10);
+            scenario.come_online(&[&client(person)]);
+            return;
+        }
     };
     let change = GroupChange { id: id.to_owned(), is_directory: false, created: None, edit };
     let reply = scenario.commands(groups::key(&bare("a.example")), change.command());

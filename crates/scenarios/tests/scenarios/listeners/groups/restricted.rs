@@ -188,7 +188,7 @@ fn chat_of_another_room_returns_after_the_restriction() {
 #[test]
 fn account_that_misses_updates_tells_a_lifting_from_a_new_group_with_the_same_id() {
     for is_lifted in [true, false] {
-        let mut scenario = Scenario::online(&[CARL]);
+        let mut scenario = Scenario::new();
         scenario.account("anna@a.example");
         sets(&mut scenario, "pupils", false, &[ANNA]);
         restricts(&mut scenario, "pupils", true);
@@ -204,7 +204,7 @@ fn account_that_misses_updates_tells_a_lifting_from_a_new_group_with_the_same_id
         }
         scenario.sets_unloadable(&key(ANNA), "state", false);
         scenario.advance_time(60);
-        scenario.connects(ANNA);
+        scenario.come_online(&[ANNA, CARL]);
         assert_eq!(reaches(&mut scenario, CARL, ANNA), is_lifted);
     }
 }
