@@ -323,7 +323,7 @@ fn removal_waits_for_outboxes_and_survives_a_crash() {
     let federated =
         format!("enabled = true\nlisten = []\nlisten_tls = []\nservers = {{ 'far.example' = '{closed}' }}");
     let server = start();
-    change_file(&server, |text| text.replace("enabled = false", &federated));
+    change_file(&server, |text| text.replace("\nenabled = false", &format!("\n{federated}")));
     let server = server.kill_and_restart();
     add(&server, "a.example", "");
     server.ensure_account("away@a.example");

@@ -100,6 +100,8 @@ fn prosody(server: &CheckedServer, messages: usize) -> PathBuf {
 }
 
 fn run(server: &CheckedServer, command: &str, arguments: &[&str], path: &Path) -> Value {
+    // An import records the mechanisms without keys there.
+    server.allow_loaded("the catalog");
     let output = server.command(&[&[command, "--json"], arguments, &[path.to_str().unwrap()]].concat());
     assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()

@@ -107,7 +107,7 @@ fn moderator_reads_only_the_private_messages_that_were_reported() {
 
 #[test]
 fn report_without_a_message_keeps_the_last_ones_of_the_room_until_an_erasure_ends_it() {
-    let console = ConsoleFixture::start();
+    let console = ConsoleFixture::with(&[("STENTOR__ADMIN__UNDO_DELETE_DAYS", "0")]);
     let server = &console.server;
     server.ensure_account(ROMEO);
     console.run(&format!("room create {ROOM} --owner {JULIET}"), "");
@@ -127,7 +127,9 @@ fn report_without_a_message_keeps_the_last_ones_of_the_room_until_an_erasure_end
     assert_eq!(shown["removed"][0], shown["messages"][0]["id"]);
 
     let admin = ConsoleUser::new(&console, console.log_in_by_link(""));
-    assert!(admin.open(&format!("do/user.remove?jid={ROMEO}")).contains("Review the report"));
+    assert!(
+        admin.follow(&admin.open(&format!("accounts?show={ROMEO}")), "Delete").contains("Review the report")
+    );
     let erased = server.run_json(&["user", "delete", ROMEO, "--everywhere"]);
     assert!(erased["warnings"].to_string().contains(&format!("1 open report: {id} by {JULIET}")), "{erased}");
     console.stop(&[]);
