@@ -72,7 +72,7 @@ fn each_change_of_members_treats_active_disabled_and_deleted_people_alike() {
         assert!(groups_of(&server, "del").is_empty(), "{command}");
         wait_for("Ann has no contacts", || contacts(&server, "ann").is_empty());
 
-        run(&server, "user enable-many dan@");
+        run(&server, "user enable dan@");
         run(&server, "user restore del@");
         for username in ["ann", "dan", "del"] {
             assert_eq!(groups_of(&server, username), expected, "{username} after {command}");
