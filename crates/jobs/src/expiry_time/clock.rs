@@ -66,6 +66,8 @@ pub(super) struct ExpiryClock {
     wall: Option<u64>,
     /// The record as it was last read.
     stored: Option<ExpiryTimeRecord>,
+    /// True from a leap of this clock until the record has none. Only the member that has leapt can withdraw that.
+    has_leapt: bool,
     /// See [`SoleRelease::since`]. It can be as late as the wall clock, so that earlier downtime never counts.
     sole_since: u64,
 }
@@ -78,7 +80,8 @@ impl ExpiryClock {
         // Members that run may still be catching up.
         let last_seen = stored.and_then(|record| record.wall).unwrap_or(time);
         let plausible_until = after_downtime(last_seen, stored);
-        let mut clock = Self { time, plausible_until, wall: Some(time), stored, sole_since: 0 };
+        let mut clock =
+            Self { time, plausible_until, wall: Some(time), stored, has_leapt: false, sole_since: 0 };
         clock
             .delay_sole_since(SoleRelease::stored_since(stored.and_then(|record| record.sole_release)), wall);
         Some(clock)
@@ -98,6 +101,11 @@ impl ExpiryClock {
         self.time
     }
 
+    /// True if this clock has leapt, or if the record still says so.
+    pub(super) fn has_leapt(&self) -> bool {
+        self.has_leapt
+    }
+
     pub(super) fn verdict(&self) -> ClockVerdict {
         match self.wall {
             Some(wall) if wall > self.plausible_until => ClockVerdict::Leapt,
@@ -114,7 +122,7 @@ impl ExpiryClock {
         let passed = self.time;
         let step = elapsed * EXPIRY_CATCH_UP_PACE;
         match (self.verdict(), wall) {
-            (ClockVerdict::Leapt, _) => {}
+            (ClockVerdict::Leapt, _) => self.has_leapt = true,
             (ClockVerdict::Plausible, Some(wall)) => {
                 self.time = wall.min(self.time + step);
                 self.plausible_until = wall + LEAP;
@@ -137,6 +145,7 @@ impl ExpiryClock {
     pub(super) fn on_stored(&mut self, stored: Option<ExpiryTimeRecord>, wall: Option<u64>) {
         let is_new = std::mem::replace(&mut self.stored, stored) != stored;
         let (true, Some(record), Some(wall)) = (is_new, stored, wall) else { return };
+        self.has_leapt &= record.leapt_to.is_some();
         self.time = self.time.max(record.time.min(wall));
         if let Some(other) = record.wall {
             self.plausible_until = other.saturating_add(LEAP);
@@ -164,7 +173,12 @@ impl ExpiryClock {
             let has_leap = leapt_to.is_none_or(|own| stored.leapt_to.is_some_and(|other| other < own + LEAP));
             let since = SoleRelease::stored_since(stored.sole_release);
             let has_release = since < u64::MAX && self.sole_since <= since.saturating_add(PRECISION);
-            agrees && has_leap && has_release && stored.time.abs_diff(self.time) <= PRECISION
+            let has_own_old_leap = self.has_leapt && leapt_to.is_none() && stored.leapt_to.is_some();
+            agrees
+                && has_leap
+                && !has_own_old_leap
+                && has_release
+                && stored.time.abs_diff(self.time) <= PRECISION
         });
         let sole_release = Some(SoleRelease::since(self.sole_since));
         (!is_current).then_some(ExpiryTimeRecord {

@@ -129,15 +129,13 @@ impl JobContext {
         self.update_expiry_clock(|clock, wall| clock.delay_sole_since(u64::MAX, wall));
     }
 
-    /// Stores a leap of the clock, if there is one. Otherwise the next start would take it for downtime.
+    /// Stores a leap of the clock, or its correction. Otherwise the next start would take a leap for downtime.
     ///
     /// # Errors
     /// The store did not respond.
     pub async fn save_clock_leap(&self) -> ControlResult<()> {
-        match self.update_expiry_clock(|_, _| {}).map(|clock| clock.verdict()) {
-            Some(ClockVerdict::Leapt) => self.save_expiry_time().await,
-            _ => Ok(()),
-        }
+        let has_leapt = self.update_expiry_clock(|_, _| {}).is_some_and(|clock| clock.has_leapt());
+        if has_leapt { self.save_expiry_time().await } else { Ok(()) }
     }
 
     /// Advances the time for expiry, and keeps its record current. A failing store has an alert of its own.
