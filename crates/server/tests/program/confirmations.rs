@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use stentor_admin::cli::command_name;
 use stentor_admin::{OPERATIONS, OperationEffect};
-use stentor_testkit::checked::CheckedServer;
+use stentor_testkit::checked::{CheckedServer, PASSWORD};
 use stentor_testkit::process::built_program;
 use stentor_testkit::tools::require;
 
@@ -45,7 +45,7 @@ fn deletion_asks_in_the_foreground_of_a_terminal() {
         ("set -m; stentor user delete JID & wait", "", false, true),
         ("setsid --wait stentor user delete JID", "", false, true),
     ] {
-        server.command(&["user", "create", JULIET, "--no-password"]);
+        server.command(&["user", "create", JULIET, "--password", PASSWORD]);
         assert_succeeds(&server, &format!("user show {JULIET}"));
         let shown = at_terminal(&server, &line.replace("JID", JULIET), reply);
         let exists = server.command(&["user", "show", JULIET]).status.success();

@@ -233,7 +233,9 @@ fn token_opens_no_account_of_another_person() {
     wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
     assert_contains(&plain(&server, JULIET, &second).1, "account-disabled");
     run(&server, &format!("user add {JULIET} --no-password")).unwrap();
-    assert_contains(&plain(&server, JULIET, &first).1, "<success");
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let renewed = token(json!({ "sub": "juliet", "id": 1, "iat": now }));
+    assert_contains(&plain(&server, JULIET, &renewed).1, "<success");
     drop(juliet);
     stop(server);
 }
