@@ -37,9 +37,9 @@ impl Room {
     fn has_unnamed_creator(&self, declaration: &RoomDeclaration) -> bool {
         let Some(creator) = self.creator.as_deref() else { return false };
         let owners = declaration.people.iter().filter(|person| person.affiliation == RoomAffiliation::Owner);
-        !owners
-            .filter_map(|owner| BareJid::parse(&owner.jid).ok())
-            .any(|owner| self.occupant_id_key.occupant_id(&owner).to_string() == creator)
+        let addresses = owners.filter_map(|owner| BareJid::parse(&owner.jid).ok());
+        let mut ids = addresses.map(|owner| self.occupant_id_key.occupant_id(&owner).to_string());
+        !ids.any(|id| id == creator)
     }
 
     /// Like [`Self::wanted_members`], for the room as [`Self::take_over`] will leave it.
