@@ -173,7 +173,8 @@ impl Importer for User {
                 let reason = reason.as_deref();
                 let cause = cause.as_deref().and_then(DisableCause::from_name);
                 let mut disabled = self.disabled_or_new(now);
-                disabled.add(Disabling::new(cause.unwrap_or(DisableCause::of_unnamed(reason)), reason));
+                let cause = cause.unwrap_or(DisableCause::of_unnamed(reason));
+                disabled.add(Disabling { is_imported: true, ..Disabling::new(cause, reason) });
                 self.set_disabled(now, Some(disabled), effects);
                 Ok(())
             }
@@ -263,7 +264,11 @@ impl Importer for User {
                 self.emit(now, AccountFact::NodesReplaced(&reimport_delta.records), effects)
             }
             TransferRecordKind::Messages => self.settle_delivered(now, &reimport_delta.delivered, effects),
-            TransferRecordKind::Disabled => self.set_disabled(now, None, effects),
+            TransferRecordKind::Disabled => {
+                let mut disabled = self.disabled_or_new(now);
+                disabled.lift(|disabling| disabling.is_imported);
+                self.set_disabled(now, (!disabled.is_empty()).then_some(disabled), effects);
+            }
             TransferRecordKind::Logout
             | TransferRecordKind::Subject
             | TransferRecordKind::Affiliations

@@ -103,7 +103,7 @@ impl BackupComparison<'_> {
         let mut commands = Vec::new();
         for (address, record) in self.disabled_accounts() {
             let earlier = self.earlier.disabled.get(address);
-            for Disabling { cause, reason, by } in record.disablings() {
+            for Disabling { cause, reason, by, .. } in record.disablings() {
                 if by.is_none() && earlier.is_none_or(|earlier| !earlier.has_cause(*cause)) {
                     let mut options = vec![format!("--cause={}", cause.name())];
                     options.extend(reason.as_ref().map(|reason| format!("--reason={reason}")));

@@ -32,12 +32,15 @@ pub struct Disabling {
     /// `None` for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<DisabledBy>,
+    /// True if only an import has set it, so that a further run may lift it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_imported: bool,
 }
 
 impl Disabling {
     /// An operator's disabling.
     pub fn new(cause: DisableCause, reason: Option<&str>) -> Self {
-        Self { cause, reason: reason.map(Into::into), by: None }
+        Self { cause, reason: reason.map(Into::into), by: None, is_imported: false }
     }
 
     /// Its cause, unless it is a login provider's.
@@ -136,6 +139,7 @@ impl DisabledRecord {
         if let Some(earlier) = self.disablings.extract_if(.., |other| other.operator_cause() == cause).next()
         {
             disabling.reason = disabling.reason.or(earlier.reason);
+            disabling.is_imported &= earlier.is_imported;
         }
         self.disablings.push(disabling);
         self.disablings.sort_by_key(|disabling| Reverse(disabling.operator_cause()));
@@ -171,6 +175,8 @@ struct StoredDisabledRecord {
     cause: Option<DisableCause>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     by: Option<DisabledBy>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_imported: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     deletion: Option<StoredDeletion>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -187,14 +193,23 @@ struct StoredDeletion {
 
 impl From<StoredDisabledRecord> for DisabledRecord {
     fn from(stored: StoredDisabledRecord) -> Self {
-        let StoredDisabledRecord { since, reason, cause, by, deletion, others: mut disablings, .. } = stored;
+        let StoredDisabledRecord {
+            since,
+            reason,
+            cause,
+            by,
+            is_imported,
+            deletion,
+            others: mut disablings,
+            ..
+        } = stored;
         if deletion.as_ref().is_none_or(|deletion| deletion.stays_disabled) {
             let cause = match (cause, by) {
                 (Some(cause), _) => cause,
                 (None, Some(_)) => DisableCause::Suspended,
                 (None, None) => DisableCause::of_unnamed(reason.as_deref()),
             };
-            disablings.insert(0, Disabling { cause, reason, by });
+            disablings.insert(0, Disabling { cause, reason, by, is_imported });
         }
         Self { since, disablings, deletion: deletion.map(|deletion| deletion.pending) }
     }
@@ -202,7 +217,7 @@ impl From<StoredDisabledRecord> for DisabledRecord {
 
 impl From<DisabledRecord> for StoredDisabledRecord {
     fn from(record: DisabledRecord) -> Self {
-        let Disabling { cause, reason, by } = record.gravest();
+        let Disabling { cause, reason, by, is_imported } = record.gravest();
         let stays_disabled = !record.disablings.is_empty();
         Self {
             v: 1,
@@ -210,6 +225,7 @@ impl From<DisabledRecord> for StoredDisabledRecord {
             reason,
             cause: Some(cause),
             by,
+            is_imported,
             deletion: record.deletion.map(|pending| StoredDeletion { pending, stays_disabled }),
             others: record.disablings.into_iter().skip(1).collect(),
         }

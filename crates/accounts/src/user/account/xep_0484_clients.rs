@@ -20,7 +20,6 @@ use stentor_entity_core::protocol::accounts::{
     TrashAccount,
 };
 use stentor_entity_core::stanza::xep_0203_delay::timestamp;
-use stentor_entity_core::transfer::Importer as _;
 use stentor_xmpp::{StanzaCondition, StreamCondition, StreamError};
 
 pub(crate) const FEATURE: ProtocolFeature = ProtocolFeature {
@@ -64,8 +63,6 @@ fn change(
         }
         AccessRequest::RemoveDevice(device) => remove_client(user, now, &device, all, effects)?,
         AccessRequest::DisableAccount(DisableAccount { reason, cause }) if user.account.is_some() => {
-            // A further run of an import would replace the causes with those of the old server.
-            user.record_use(effects);
             let disabling = Disabling::new(cause.unwrap_or(DisableCause::Suspended), reason.as_deref());
             disabled::disable(user, now, disabling, all, effects);
         }

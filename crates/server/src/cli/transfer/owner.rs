@@ -277,7 +277,7 @@ impl<'a> ImportRun<'a> {
                 if lifts_ban {
                     summary
                         .report
-                        .record_changed(owner, "accounts: it is enabled again, as it is at the old server");
+                        .record_changed(owner, "accounts: it is enabled again, as it is at the old server, unless you have disabled it here");
                 }
             }
         }
