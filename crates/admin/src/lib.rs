@@ -29,6 +29,7 @@
 //! | `backups/` | the backups that the server makes on a schedule |
 //! | `revocations/` | the record of revocations, and their replay after a restore |
 //! | `undone/` | the deletions and sanctions between two backups |
+//! | `upgrade/` | the format level of a cluster, and the job that finishes an upgrade |
 //! | `monitor/` | the recent metrics of each member, and alerts |
 
 mod ad_hoc;

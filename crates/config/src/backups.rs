@@ -187,7 +187,7 @@ mod tests {
             ("/var/lib/stentor", installed, installed),
             ("/var/lib/stentor/data", installed, installed),
             ("/var/lib/stentor", &installed.join("missing"), Path::new("/var/lib/stentor/backups")),
-            ("/home/ann/data", installed, Path::new("/home/ann/data/backups")),
+            ("/srv/chat/data", installed, Path::new("/srv/chat/data/backups")),
         ] {
             assert_eq!(default_folder(Path::new(data), candidate), expected);
         }

@@ -99,7 +99,7 @@ fn ejabberd_dump_keeps_rooms_anonymous() {
     );
     let subscriber = json!({ "jid": "b@h", "nick": "Bee", "nodes": ["urn:xmpp:mucsub:nodes:messages"] });
     assert_eq!(pieces_by_kind(&all, "hall@r", "room_subscriber"), [subscriber]);
-    assert_eq!(pieces_by_kind(&all, "a@h", "disabled"), [json!({ "reason": "spam" })]);
+    assert_eq!(pieces_by_kind(&all, "a@h", "disabled"), [json!({ "reason": "spam", "cause": "suspended" })]);
     assert_eq!(pieces_by_kind(&all, "b@h", "request")[0]["jid"], "c@h");
     assert_eq!(pieces_by_kind(&all, "all@h", "group")[0]["members"], json!({ "a@h": null, "b@h": null }));
     let names: Vec<_> = report.left_out.values().flat_map(|finding| &finding.names).collect();

@@ -174,7 +174,10 @@ fn restore_keeps_each_kind_of_revocation_unless_it_goes_back_entirely() {
 
 #[test]
 fn folder_of_backups_has_the_revocations_if_the_data_folder_is_lost() {
-    let server = CheckedServer::start(&[("STENTOR__BACKUPS__FOLDER", "backups")]);
+    let server = CheckedServer::start(&[
+        ("STENTOR__BACKUPS__ENABLED", "true"),
+        ("STENTOR__BACKUPS__FOLDER", "../backups"),
+    ]);
     create_accounts(&server, &["tom"]);
     wait_for("the first backup", || server.folder().join("backups").is_dir());
     run(&server, "backup yesterday");

@@ -124,7 +124,10 @@ fn each_kind_of_event_arrives_signed() {
         juliet.send(&format!("<iq type='set' id='step' to='{to}'>{payload}</iq>"));
         juliet.read_until("id='step'");
     }
-    assert_succeeds(&server, &format!("room set {room} subscribemembers=1 --member later@example.org"));
+    assert_succeeds(
+        &server,
+        &format!("room set {room} subscribemembers=1 --owner juliet@example.org --member later@example.org"),
+    );
     juliet.send(&format!("<message to='{room}' type='groupchat' id='2'><body>text 2</body></message>"));
     juliet.read_until("text 2");
     juliet.send(&format!("<message to='{room}' type='groupchat'><subject>text 3</subject></message>"));
