@@ -13,6 +13,7 @@ from typing import Any
 import backends
 import observations
 from clock import ClockedServer, wait_until_idle
+from description import released
 from device import Device
 from harness import BACKEND_URL, DOMAIN, start_backend, write_secret
 from meaning import name_of
@@ -151,7 +152,7 @@ class Player:
         self.job, release = job, Release(job["commit"])
         self.requests = start_backend('{"access_token": "token", "expires_in": 3600}')
         self.server = SequenceServer(job, release)
-        self.description = json.loads((HERE / f"descriptions/{release.commit}.json").read_text())
+        self.description = released()
         self.devices: dict[str, Device] = {}
         # The input of each call so far, with each entry of its result.
         self.entries: list[tuple[str, dict[str, Any]]] = []
