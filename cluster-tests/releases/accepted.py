@@ -11,7 +11,24 @@ from changelog import is_announced
 # Results that were wrong. The reason names the rule that they broke.
 CORRECTED_RESULTS: list[tuple[str, str]] = []
 # Results of a changed default. The reason quotes its line under "Action needed" in the changelog.
-CHANGED_DEFAULTS: list[tuple[str, str]] = []
+CHANGED_DEFAULTS: list[tuple[str, str]] = [
+    (r"^(commands|manual with --json|backend(, declared)?) > (\S+: )?status > (output|body) > backups: was null, is \{|"
+     r"^manual( with --json)? > \S+ backups create > "
+     r'(exit code: was 1, is 0$|errors: lacks .*"unavailable"|output: was \[\], is \{"bytes")|'
+     r"^manual with --json > \S+ backups list > output > (schedule|status): was null, is \{",
+     "If an embedded store must not be backed up"),
+    # `settings` omits a value that is the default.
+    (r'^operations > settings > entries > name: was "admin.undo_delete_days"', "It can now be undone for 30 days"),
+    (r"^(commands > user (list|show tybalt\S+) > output|warnings > group.show, [\w ]+ > members) > "
+     r'disabled > cause: was "left", is "suspended"$', "expect `user disable` to suspend"),
+    (r"^warnings > user.enable-many, disabled for a reason > warnings: lacks ",
+     "`enable-many` and `--enable-listed` only leaving"),
+    (r"^warnings > room.set, without an action > (status: was 200, is 422$|body: lacks )",
+     "If a backend calls `room.set` for rooms that users create"),
+    (r"^warnings > group.(create, everybody beside a restriction|change, no longer everybody): lacks warnings$|"
+     r'^warnings > group.show, everybody beside a restriction > members > jid: was "pupil@',
+     "If restricted accounts should share a group with everybody"),
+]
 # The differences between the OpenAPI files.
 DESCRIPTIONS: list[tuple[str, str]] = []
 PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + CHANGED_DEFAULTS]

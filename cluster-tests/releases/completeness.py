@@ -18,6 +18,8 @@ EXEMPTIONS = [
      "a part of the server has to fail at one moment within the operation"),
     (r"the warning: (unused invitations keep their old|the group \{group\} was deleted)",
      "they need a store of 0.3.0"),
+    (r"the warning: \{account\} stays disabled by its login provider",
+     "a login provider has to disable an account that is also banned"),
     (r"the notice: Your offline storage was full, so PubSub notifications", "they have to wait for 30 days"),
     (r"the notice: \{count\} of the people whom you mentioned", "it needs 1,000 mentions that cannot be delivered"),
 ]

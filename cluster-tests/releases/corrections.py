@@ -8,11 +8,15 @@ import json
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import permutations
 from string import Template
 from typing import Any
 
 from changelog import CHANGELOG, is_announced
 from session import Release
+
+# isort: split
+from vocabulary import PEOPLE
 
 
 @dataclass(frozen=True)
@@ -41,7 +45,63 @@ class Correction:
         return all(any(re.search(pattern, step) for step in remaining) for pattern in patterns)
 
 
-CORRECTIONS: list[Correction] = []
+DISABLING = r'"user\.(disable|disable-many|ban)"|"disable_missing": true'
+# An export has an element with JSON for each cause.
+EXPORTED_CAUSE = r'user\.export > .*data(: further \{"#": | > #: was )"\{\\"disabled\\"'
+# The first signs of an account that is still disabled.
+STILL_DISABLED = [r" > user\.(unban|enable|enable-many) > ", r': further \{"<": "failure", "\S+account-disabled"',
+                  r" > (is_)?disabled: was (null|false|\d)", EXPORTED_CAUSE]
+# Steps that give an account a cause, and those that no longer lift it.
+UNLIFTED = [
+    (r'"user\.ban"|"cause": "banned"', r'"user\.enable(-many)?"'),
+    (r'"user\.disable"|"cause": "suspended"', r'"user\.enable-many"'),
+    (r'"user\.disable(-many)?"', r'"user\.unban"'),
+]
+RESTRICTING, EVERYBODY = r'"restricted": true', r'"everybody": true'
+LEAVING = r"(group\.(remove|delete|move|move-all)|user\.set-groups|sheet\.import)"
+# The first signs of an account that is still restricted.
+STILL_RESTRICTED = [r': further \{.*("condition": "|xmpp-stanzas\})forbidden"',
+                    r"user\.export > .*data: further .*restrict"]
+# Before the upgrade is finished, the status is 409.
+REFUSED = r"result > (status: was 200, is (409|422)|exit code: was 0, is 1)$"
+
+
+def naming(person: str, step: str) -> str:
+    return rf'^(?=.*"{person}@).*({step})'
+
+
+CORRECTIONS = [
+    Correction("user.disable suspends", CHANGELOG.name, "expect `user disable` to suspend",
+               after=[r'"user\.disable", "fields": \{(?![^}]*"cause")'],
+               lines=[r' > disabled > cause: was "left", is "suspended"$', EXPORTED_CAUSE]),
+    Correction("disable-many means leaving", CHANGELOG.name, "`disable-many` to mean that they have left",
+               after=[r'"user\.disable-many", "fields": \{(?![^}]*"cause")[^}]*"reason"'],
+               lines=[r' > disabled > cause: was "suspended", is "left"$', EXPORTED_CAUSE]),
+    Correction("an export names each cause", CHANGELOG.name, "Accounts that an import finds disabled are suspended",
+               after=[DISABLING],
+               lines=[r'user\.export > .* > #: was ("\{\\"disabled.*)\}\}", is \1,\\"cause\\":\\"\w+\\"\}\}"$']),
+    Correction("each cause has its reason", CHANGELOG.name, "Each cause keeps its own reason",
+               after=[DISABLING, DISABLING], lines=[r" > disabled > reason: was ", EXPORTED_CAUSE]),
+    *(Correction("a step lifts only its own cause", CHANGELOG.name, "If a program lifts bans or suspensions",
+                 after=[naming(person, step) for step in steps], lines=STILL_DISABLED, diverges=True)
+      for steps in UNLIFTED for person in PEOPLE),
+    Correction("a restriction stays", CHANGELOG.name, "If leaving the last restricted group should free a person",
+               after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
+               lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}"]),
+    # The release has warned of each such combination.
+    *(Correction("everybody leaves restricted accounts out", CHANGELOG.name,
+                 "If restricted accounts should share a group with everybody", after=list(after), diverges=True,
+                 lines=[rf" > group\.(create|add|change|change-many) > (result > \w+: lacks warnings|{REFUSED})"])
+      for after in permutations([RESTRICTING, EVERYBODY])),
+    Correction("a move hides the history", CHANGELOG.name, "should read its room's earlier messages",
+               after=['"room": true', r'"(group\.(move|move-all|remove)|user\.set-groups|sheet\.import)"'],
+               lines=[r'hidehistory', r': further \{.*"@code": "104"'], diverges=True),
+    Correction("room.set refuses a user's room", CHANGELOG.name, "calls `room.set` for rooms that users create",
+               after=["<presence [^>]*@rooms", r'"room\.set", "fields": \{(?![^}]*"if_user_created")'],
+               lines=[rf" > room\.set > {REFUSED}"], diverges=True),
+    Correction("room.set keeps a ban", CHANGELOG.name, "The ban now stays", after=['"outcast"', r'"room\.set"'],
+               lines=[r' > room\.set > .* > members > affiliation: was "\w+", is "outcast"$'], diverges=True),
+]
 
 
 def misquoted(release: Release) -> Iterator[str]:

@@ -18,7 +18,7 @@ BUILDS_NOTICE = re.compile(r'ElementBuilder::new\("body"|\.(change_)?notice\(')
 # The last of these before a string says what the string is for.
 USE = re.compile(r"Error::\w+\(|Err\((?!\w+\))|limit_reached|print_warning|\.warning\(|\.expect\(|warn!|info!|warning")
 # The name or the comment of a function that returns warnings.
-RETURNS_WARNING = re.compile(r"fn \w*warnings?\(|(Returns a|The) warning")
+RETURNS_WARNING = re.compile(r"fn (\w*warnings?|stays_disabled)\(|(Returns a|The) warning")
 FUNCTION = re.compile(r"^(?: *(?:///|#\[).*\n)* *(?:pub\S* (?:\S+\) )?)?(?:async )?fn (\w+)", re.MULTILINE)
 PRINTING_FUNCTIONS = ["format_output", "lines", "run_cli"]
 WORDS_MIN = 4

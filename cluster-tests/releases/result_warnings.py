@@ -37,7 +37,9 @@ def accounts(tour: Tour) -> None:
     banned, returning = add(tour, "banned", "returning")
     tour.do("user.disable", jid=banned, reason="Spam")
     step("user.restore, not deleted", accounts=[banned])
-    step("user.enable-many, disabled for a reason", accounts=[banned])
+    tour.do("user.disable-many", accounts=[returning])
+    step("user.enable-many, disabled for a reason", accounts=[banned, returning])
+    tour.do("user.enable", jid=banned)
     tour.do("group.create", group=at("former"), members=[returning])
     tour.do("user.trash", accounts=[returning])
     tour.do("group.delete", group=at("former"), force=True)
@@ -57,7 +59,8 @@ def rooms(tour: Tour) -> None:
     step("user.remove, everywhere", jid=erased, everywhere=True)
     step("room.set, an erased person", room=room("fixed"), members=[erased])
     Person(tour.server, "ann").enter(room("own"), "Ann")
-    step("room.set, created by a user", room=room("own"), membersonly=True)
+    step("room.set, created by a user", room=room("own"), membersonly=True, if_user_created="keep")
+    tour.session.step("room.set, without an action", lambda: tour.server.call("room.set", {"room": room("own")}))
     wait_for_owned_room(tour, owner)
     step("user.remove, the only owner", jid=owner)
 
@@ -113,11 +116,20 @@ def groups(tour: Tour) -> None:
     tour.do("room.affiliate", room=room("free"), person=teacher, affiliation="owner")
     step("group.remove, the room's last owner", group=at("free"), members=[teacher])
     step("group.create, everybody beside a restriction", group=at("all"), everybody=True)
+    step("group.show, everybody beside a restriction", group=at("all"))
     step("group.change, no longer everybody", group=at("all"), no_everybody=True)
+    wait("the pupil's leaving", lambda: at("5a") not in str(tour.do("user.groups", jid=pupil)))
+    tour.do("group.create", group=at("leavers"), members=[pupil])
+    tour.do("group.change", group=at("leavers"), restricted=True)
+    step("group.change, beside a former restriction", group=at("leavers"), no_restricted=True)
 
 
 def bans(tour: Tour) -> None:
-    (rude,) = add(tour, "rude")
+    rude, twice = add(tour, "rude", "twice")
+    for operation, cause in [("user.unban", "left"), ("user.unban", "suspended"), ("user.enable", "suspended")]:
+        tour.do("user.disable", jid=twice, cause=cause)
+        tour.do("user.ban", jid=twice)
+        tour.step(f"{operation}, banned and {cause}", jid=twice)
     tour.do("domain.add", domains=["tenant.example"])
     own_token = tour.server.token
     tour.server.token = tour.do("token.create", name="tenant", role="moderate", domain="tenant.example")["token"]

@@ -50,7 +50,7 @@ SUBJECTS = {
         "invitation.revoke user.search user.select user.reset welcome.change welcome.show user.trash user.remove"),
     "groups": Subject(
         "group.create group.add group.add group.remove group.change group.change-many group.delete group.move "
-        "group.move-all group.list group.search group.show user.groups user.set-groups contact.list",
+        "group.move-all group.list group.search group.show user.groups user.set-groups user.unrestrict contact.list",
         "name_contact nickname chat private"),
     "contacts": Subject(
         "contact.add contact.remove contact.list user.befriend block.add block.remove block.list profile.change "
