@@ -69,13 +69,11 @@ class Member:
 
     def accounts(self, after: str) -> list[Any]:
         """One page of `stentor user list`, from the control socket. The command itself reads all pages."""
-        return list(self.control({"user-list": {"host": DOMAIN, "after": after}})["users"]["entries"])
+        return list(self.call("user.list", host=DOMAIN, after=after)["entries"])
 
     def call(self, operation: str, **fields: object) -> Any:
         """The output of an operation."""
-        return self.control({"call": {"operation": operation, "input": fields}})
-
-    def control(self, request: dict[str, Any]) -> Any:
+        request = {"call": {"operation": operation, "input": fields}}
         with socket.socket(socket.AF_UNIX) as control:
             control.connect(str(self.server.folder / "data/control.sock"))
             control.sendall(json.dumps({"version": 1, "request": request}).encode() + b"\n")

@@ -57,11 +57,6 @@ impl Operation for OwnedRooms {
     }
 }
 
-/// The warning about a room whose only owner is deleted.
-pub(super) fn warning(room: &str) -> String {
-    format!("the room {room} has lost its only owner; give it another")
-}
-
 /// The warnings for the deletion of these accounts. An account that does not respond can still be deleted.
 pub(super) async fn warnings(
     context: &AdminContext,
@@ -69,7 +64,10 @@ pub(super) async fn warnings(
     accounts: &[AccountJid],
 ) -> Vec<String> {
     match find(context, caller, accounts).await {
-        Ok(rooms) => rooms.iter().map(|room| warning(room)).collect(),
+        Ok(rooms) => rooms
+            .iter()
+            .map(|room| format!("the room {room} has lost its only owner; give it another"))
+            .collect(),
         Err(error) => vec![format!("it is not known whether a room has lost its only owner: {error}")],
     }
 }

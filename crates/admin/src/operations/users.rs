@@ -330,17 +330,6 @@ impl Operation for Remove {
         lines.extend(done.warnings.iter().cloned());
         lines
     }
-
-    /// The control socket responds in a released format, which has no warnings. So the command asks for the rooms itself.
-    /// A server of an earlier release cannot tell them, and must still remove the account.
-    fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        let owned = cli_session.call(&owned_rooms::OwnedRooms { accounts: vec![self.jid.clone()] });
-        cli_session.call_and_print(&self)?;
-        for room in owned.map(|owned| owned.rooms).unwrap_or_default() {
-            cli_session.output.print_warning(&owned_rooms::warning(&room), None);
-        }
-        Ok(())
-    }
 }
 
 impl AdminContext {

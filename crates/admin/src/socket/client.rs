@@ -94,7 +94,7 @@ impl ControlClient {
         stream.set_read_timeout(Some(timeout))?;
         stream.write_all(&request)?;
         loop {
-            match decode_reply(metadata.name, &self.read_line(timeout)?)? {
+            match decode_reply(&self.read_line(timeout)?)? {
                 ControlReply::Progress(text) => progress(&text),
                 ControlReply::Output(output) => return Ok(output),
             }

@@ -3,8 +3,7 @@
 //! Each is one line of JSON. A request looks like
 //! `{"version":1,"request":{"call":{"operation":"domain.close","input":{"domain":"example.org"}}}}`. The reply is
 //! `{"version":1,"response":...}` or `{"version":1,"error":{"kind":"not-found","message":"..."}}`. Lines with
-//! `"progress"` may precede it. The operations in `legacy.rs` have other requests and responses, and no progress.
-//! Their response `"done"` has no place for warnings, so these follow it as `"warnings"`, which released commands ignore.
+//! `"progress"` may precede it.
 //! The version is that of this format. An unknown one is an error with a clear message.
 //!
 //! The input field `written` holds the bulk of an import, and is JSON itself. To avoid escaping, it can follow the
@@ -13,7 +12,6 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::legacy::LegacyFormat;
 use crate::limits::{CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
 use crate::{ControlError, OperationResult};
 
@@ -29,9 +27,6 @@ const SEPARATOR: u8 = 0x1e;
 pub(super) struct ControlRequest {
     pub(super) operation: String,
     pub(super) input: Value,
-    /// The legacy format in which the request was received, if any.
-    #[serde(skip)]
-    pub(super) form: Option<&'static LegacyFormat>,
 }
 
 /// A line from the server other than an error.
@@ -48,7 +43,6 @@ struct ControlEnvelope {
     // An output may be null.
     #[serde(default)]
     response: Value,
-    warnings: Option<Value>,
     progress: Option<String>,
     error: Option<Value>,
 }
@@ -56,15 +50,9 @@ struct ControlEnvelope {
 pub(super) fn encode_request(operation: &str, mut input: Value) -> Vec<u8> {
     let is_line = |text: &&mut Value| text.as_str().is_some_and(|text| !text.contains('\n'));
     let written = input.get_mut(BULK_FIELD).filter(is_line).map(Value::take);
-    let request = match LegacyFormat::for_operation(operation) {
-        Some(legacy_format) => legacy_format.request(input),
-        // `json!` would copy the input.
-        None => {
-            let call = Value::from_iter([("operation", operation.into()), ("input", input)]);
-            Value::from_iter([("call", call)])
-        }
-    };
-    let line = line("request", &request);
+    // `json!` would copy the input.
+    let call = Value::from_iter([("operation", operation.into()), ("input", input)]);
+    let line = line("request", &Value::from_iter([("call", call)]));
     match written.as_ref().and_then(Value::as_str) {
         Some(written) => [line.trim_ascii_end(), &[SEPARATOR], written.as_bytes(), b"\n"].concat(),
         None => line,
@@ -80,12 +68,12 @@ pub(super) fn decode_request(line: &[u8]) -> OperationResult<ControlRequest> {
         let field = field.ok_or_else(|| ControlError::bad_request("unexpected text after the request"))?;
         *field = str::from_utf8(written).map_err(ControlError::bad_request)?.into();
     }
-    if let Some(call) = request.get_mut("call") {
-        return serde_json::from_value(call.take()).map_err(ControlError::bad_request);
-    }
-    let (legacy_format, input) =
-        LegacyFormat::decode_request(request).ok_or_else(|| ControlError::bad_request("unknown request"))?;
-    Ok(ControlRequest { operation: legacy_format.operation.to_owned(), input, form: Some(legacy_format) })
+    let Some(call) = request.get_mut("call") else {
+        return Err(ControlError::bad_request(
+            "unknown request; restart the server, or use the same version of stentor for the command and the server",
+        ));
+    };
+    serde_json::from_value(call.take()).map_err(ControlError::bad_request)
 }
 
 pub(super) fn encode_progress(text: &str) -> Vec<u8> {
@@ -94,11 +82,10 @@ pub(super) fn encode_progress(text: &str) -> Vec<u8> {
 
 /// Encodes a reply as a line. If it is too large, its diagnostics are left out. If that is not enough, it is replaced
 /// by an internal error.
-pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: OperationResult<Value>) -> Vec<u8> {
-    let (encoded, error) = match (result, legacy_format) {
-        (Ok(output), Some(legacy_format)) => (legacy_reply(legacy_format, output), None),
-        (Ok(output), None) => (line("response", &output), None),
-        (Err(error), _) => (line("error", &json!(error)), Some(error)),
+pub(super) fn encode_reply(result: OperationResult<Value>) -> Vec<u8> {
+    let (encoded, error) = match result {
+        Ok(output) => (line("response", &output), None),
+        Err(error) => (line("error", &json!(error)), Some(error)),
     };
     if encoded.len() <= CONTROL_REPLY_BYTES_MAX {
         return encoded;
@@ -107,42 +94,26 @@ pub(super) fn encode_reply(legacy_format: Option<&LegacyFormat>, result: Operati
         Some(error) if !error.diagnostics.is_empty() => ControlError { diagnostics: Vec::new(), ..error },
         _ => ControlError::internal("the response is too large; request fewer entries"),
     };
-    encode_reply(legacy_format, Err(error))
+    encode_reply(Err(error))
 }
 
-fn legacy_reply(legacy_format: &LegacyFormat, output: Value) -> Vec<u8> {
-    let warnings = legacy_format.omitted_warnings(&output).cloned();
-    let response = legacy_format.response(output);
-    match warnings {
-        Some(warnings) => {
-            let reply = json!({ "version": PROTOCOL_VERSION, "response": response, "warnings": warnings });
-            format!("{reply}\n").into_bytes()
-        }
-        None => line("response", &response),
-    }
-}
-
-/// Decodes a line as the reply to this operation. The error is the server's, or `BadRequest` if the line is invalid.
-pub(super) fn decode_reply(operation: &str, line: &[u8]) -> OperationResult<ControlReply> {
+/// Decodes a line as a reply. The error is the server's, or `BadRequest` if the line is invalid.
+pub(super) fn decode_reply(line: &[u8]) -> OperationResult<ControlReply> {
     check_length(line, CONTROL_REPLY_BYTES_MAX)?;
-    let ControlEnvelope { response, warnings, progress, error, .. } = decode(line)?;
+    let ControlEnvelope { response, progress, error, .. } = decode(line)?;
     if let Some(error) = error {
         let error: ControlError = serde_json::from_value(error).map_err(ControlError::bad_request)?;
-        // This is how a released server refuses an operation that it does not have.
-        let is_old = error.message.starts_with("unknown variant `call`") || is_unknown_field(&error.message);
-        let old =
-            "the running server is older than this command, and does not support it: restart the server";
-        return Err(if is_old { ControlError::unavailable(old) } else { error });
-    }
-    match (progress, LegacyFormat::for_operation(operation)) {
-        (Some(text), _) => Ok(ControlReply::Progress(text)),
-        (None, None) => Ok(ControlReply::Output(response)),
-        (None, Some(legacy_format)) => {
-            legacy_format.decode_response(response, warnings).map(ControlReply::Output).ok_or_else(|| {
-                ControlError::internal("the server's response does not match the request; try again")
-            })
+        if is_unknown_field(&error.message) {
+            return Err(ControlError::unavailable(
+                "the running server is older than this command, and does not support it: restart the server",
+            ));
         }
+        return Err(error);
     }
+    Ok(match progress {
+        Some(text) => ControlReply::Progress(text),
+        None => ControlReply::Output(response),
+    })
 }
 
 /// True if the server does not know a field of the operation's input. Commands send only the fields of their own
@@ -180,7 +151,7 @@ fn decode(line: &[u8]) -> OperationResult<ControlEnvelope> {
 
 /// The fuzz target: every line gets a response, and a request names the same operation after a round trip.
 pub fn fuzz(line: &[u8]) {
-    if let Ok(ControlRequest { operation, input, .. }) = decode_request(line)
+    if let Ok(ControlRequest { operation, input }) = decode_request(line)
         && let Ok(entry) = crate::OperationEntry::find(&operation)
         && let Ok(call) = (entry.parse)(input.clone())
     {
@@ -191,5 +162,5 @@ pub fn fuzz(line: &[u8]) {
         );
     }
     // A reply is either read or an error. In both cases it is not trusted.
-    let _ = decode_reply("status", line);
+    let _ = decode_reply(line);
 }

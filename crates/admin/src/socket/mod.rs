@@ -5,7 +5,6 @@
 mod backup;
 mod client;
 mod codec;
-mod legacy;
 mod process;
 mod server;
 mod service;

@@ -153,7 +153,7 @@ fn log_task_failure(ended: Result<(), tokio::task::JoinError>) {
 async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>) {
     let mut stream = BufReader::with_capacity(64 << 10, stream);
     if let Err(error) = check_peer(stream.get_ref()) {
-        send(&mut stream, &encode_reply(None, Err(error))).await;
+        send(&mut stream, &encode_reply(Err(error))).await;
         return;
     }
     while let Some(request) = read_request(&mut stream).await {
@@ -161,15 +161,14 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
             Ok(request) => request,
             Err(error) => {
                 // After a line that is too long, the start of the next request is unknown.
-                send(&mut stream, &encode_reply(None, Err(error))).await;
+                send(&mut stream, &encode_reply(Err(error))).await;
                 return;
             }
         };
-        let form = request.form;
         let is_backup = request.operation == Stream::METADATA.name;
         let result = execute(request, &*handler, &mut stream).await;
         let store = if is_backup && result.is_ok() { handler.store() } else { None };
-        if !send(&mut stream, &encode_reply(form, result)).await {
+        if !send(&mut stream, &encode_reply(result)).await {
             return;
         }
         if let Some(store) = store {
@@ -217,7 +216,7 @@ async fn execute(
     let (sender, mut progress) = watch::channel(String::new());
     let caller = Caller { progress: Some(sender), ..Caller::operator() };
     let mut result = handler.handle(&caller, &request.operation, request.input);
-    let mut sends_progress = request.form.is_none();
+    let mut sends_progress = true;
     loop {
         tokio::select! {
             result = &mut result => return result,

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
-use super::codec::{decode_reply, encode_reply};
+use super::codec::{decode_reply, encode_reply, encode_request};
 use super::*;
 use crate::limits::{CONTROL_CONNECTIONS_MAX, CONTROL_REPLY_BYTES_MAX, CONTROL_REQUEST_BYTES_MAX};
 use crate::{Caller, ControlError, ControlErrorKind, OperationEntry};
@@ -118,7 +118,7 @@ async fn invalid_request_is_refused() {
             "unsupported protocol version 2 (expected 1); use the same version of stentor for the command and the server",
         ),
         (b"{\"request\":\"status\"}\n", "missing field `version`"),
-        (b"{\"version\":1,\"request\":\"explode\"}\n", "unknown request"),
+        (b"{\"version\":1,\"request\":\"status\"}\n", "unknown request; restart the server"),
         (b"{\"version\":1,\"request\":\"status\"}\x1e[]\n", "unexpected text after the request"),
         (long.as_bytes(), "longer than "),
     ];
@@ -147,12 +147,12 @@ async fn connections_beyond_the_limit_wait() {
     for _ in 0..CONTROL_CONNECTIONS_MAX {
         let mut stream = UnixStream::connect(server.path()).await.expect("connected");
         // A response shows that this connection is being served, and is not just waiting in the backlog.
-        stream.write_all(b"{\"version\":1,\"request\":\"reload\"}\n").await.expect("written");
+        stream.write_all(&encode_request("reload", json!({}))).await.expect("written");
         assert!(stream.read_u8().await.is_ok());
         held.push(stream);
     }
     let mut waiting = UnixStream::connect(server.path()).await.expect("in the backlog");
-    waiting.write_all(b"{\"version\":1,\"request\":\"status\"}\n").await.expect("written");
+    waiting.write_all(&encode_request("status", json!({}))).await.expect("written");
     let requests = || server.handler.requests.lock().expect("no panic").len();
     for _ in 0..100 {
         tokio::task::yield_now().await;
@@ -177,18 +177,26 @@ async fn only_a_dead_socket_is_replaced() {
     assert_matches!(ControlServer::bind(Path::new("/nowhere/s")), Err(ControlBindError::Io { .. }));
 }
 
+/// A package is upgraded while its server runs, so the server of the previous release must understand this line.
+#[test]
+fn request_has_the_format_of_the_previous_release() {
+    let request: Value = serde_json::from_slice(&encode_request("stop", json!({ "now": false }))).unwrap();
+    let call = json!({ "operation": "stop", "input": { "now": false } });
+    assert_eq!(request, json!({ "version": 1, "request": { "call": call } }));
+}
+
 #[test]
 fn oversized_reply_becomes_an_error() {
-    let line = encode_reply(None, Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
-    let error = decode_reply("status", &line).expect_err("too large");
+    let line = encode_reply(Ok("x".repeat(CONTROL_REPLY_BYTES_MAX).into()));
+    let error = decode_reply(&line).expect_err("too large");
     assert_eq!(
         (error.kind, error.message.as_str()),
         (ControlErrorKind::Fault, "the response is too large; request fewer entries")
     );
     let refusal = ControlError::refused("mistakes");
     let diagnostics = vec!["x".repeat(CONTROL_REPLY_BYTES_MAX).into()];
-    let line = encode_reply(None, Err(ControlError { diagnostics, ..refusal.clone() }));
-    assert_eq!(decode_reply("status", &line), Err(refusal), "the text of it is worth more");
+    let line = encode_reply(Err(ControlError { diagnostics, ..refusal.clone() }));
+    assert_eq!(decode_reply(&line), Err(refusal), "the text of it is worth more");
 }
 
 #[test]
@@ -197,8 +205,8 @@ fn field_that_the_server_does_not_know_advises_a_restart() {
         ("service: unknown field `service`, expected one of `domain`, `is_nodes`, `after`", true),
         ("values: unknown field `colour`; check its spelling", false),
     ] {
-        let line = encode_reply(None, Err(ControlError::bad_request(message)));
-        let error = decode_reply("transfer.list", &line).unwrap_err();
+        let line = encode_reply(Err(ControlError::bad_request(message)));
+        let error = decode_reply(&line).unwrap_err();
         assert_eq!(error.message.contains("restart the server"), is_older, "{}", error.message);
     }
 }

@@ -46,11 +46,11 @@ const VARIABLES: &[&str] = &[
 ];
 
 const REQUESTS: &[&str] = &[
-    r#"{"version":1,"request":{"user-add":{"jid":"a@b","password":"c"}}}"#,
-    r#"{"version":1,"request":{"user-passwd":{"jid":"a@b","password":"\u00e9"}}}"#,
-    r#"{"version":1,"request":{"user-list":{"host":null,"after":null}}}"#,
-    r#"{"version":1,"request":"status"}"#,
-    r#"{"version":1,"request":{"session-kick":{"jid":"a@b/c"}}}"#,
+    r#"{"version":1,"request":{"call":{"operation":"user.add","input":{"jid":"a@b","password":"c"}}}}"#,
+    r#"{"version":1,"request":{"call":{"operation":"user.passwd","input":{"jid":"a@b","password":"\u00e9"}}}}"#,
+    r#"{"version":1,"request":{"call":{"operation":"user.list","input":{"host":null,"after":null}}}}"#,
+    r#"{"version":1,"request":{"call":{"operation":"status","input":{}}}}"#,
+    r#"{"version":1,"request":{"call":{"operation":"session.kick","input":{"jid":"a@b/c"}}}}"#,
     r#"{"version":2,"request":"reload","more":[[[[[[[[]]]]]]]]}"#,
     r#"{"version":1,"response":{"ok":{"status":{"sessions":1e400}}}}"#,
     r#"{"error":{"kind":"fault","message":"x"}}"#,

@@ -82,7 +82,10 @@ fn deleted_account_returns_with_its_messages_and_groups() {
     assert_eq!(server.run_json(&["user", "count"])["disabled"], 2);
 
     assert_succeeds(server, &format!("user trash {ROMEO}"));
-    assert!(assert_succeeds(server, &format!("user remove {ROMEO}")).contains("lost its only owner"));
+    let deleted = server.command(&["user", "delete", ROMEO]);
+    assert!(deleted.status.success(), "{deleted:?}");
+    let printed = String::from_utf8([deleted.stdout, deleted.stderr].concat()).unwrap();
+    assert_eq!(printed.matches("lost its only owner").count(), 1, "{printed}");
     assert!(addresses(server, "deleted").is_empty());
     assert_fails(server, &format!("user restore {ROMEO}"), "there is no account");
     console.stop(&[]);
