@@ -23,7 +23,6 @@ use crate::{
 
 /// An administrative action, as recorded in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Deed")]
 pub struct AuditEvent {
     /// The caller: `operator` for the command line, a token, or an account.
     pub by: String,

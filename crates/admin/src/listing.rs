@@ -12,7 +12,6 @@ use crate::{AdminContext, ControlError, Operation, OperationResult, ResultPage};
 
 /// A page of a list. To get the next page, pass `next` as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Position")]
 pub struct PageCursor {
     /// The cursor for the next page.
     pub next: Option<String>,

@@ -195,7 +195,6 @@ pub struct ResultPage<T, P = LastEntryCursor> {
 
 /// A page of a list. To get the next page, pass the address or name of the last entry as `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "AfterLast")]
 pub struct LastEntryCursor {}
 
 impl<T> ResultPage<T> {

@@ -132,7 +132,6 @@ fn problems(entry: &CertificateEntry) -> impl Iterator<Item = String> {
 /// Show the certificate of one domain, and the state of its orders
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowCertificate {
     /// The domain, or a wildcard
     pub domain: String,

@@ -156,7 +156,6 @@ impl Operation for Status {
 /// List the cluster members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Members")]
 pub struct ListClusterMembers {}
 
 impl Operation for ListClusterMembers {
@@ -350,7 +349,6 @@ impl Operation for Drain {
 /// The warning about it ends. Do this if the member will not return. It can still join again at any time.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Dismiss")]
 pub struct DismissClusterMember {
     /// The cluster member's name
     pub name: String,

@@ -265,7 +265,6 @@ impl Operation for Close {
 /// Open a closed domain again
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Open")]
 pub struct ReopenDomain {
     /// The domain
     pub domain: DomainInput,

@@ -211,7 +211,6 @@ impl Operation for Search {
 /// Show one group, with its members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowGroup {
     /// The group's id and domain, such as sales@example.org
     pub group: GroupJid,

@@ -84,7 +84,6 @@ async fn people(
 /// Create a group, whose members are on each other's contact lists
 #[derive(Debug, Default, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Create")]
 pub struct CreateGroup {
     /// The group's id and domain, such as sales@example.org [default: derived from the name]
     #[arg(required_unless_present = "name")]

@@ -24,7 +24,6 @@ use crate::{
 /// Show a node's owners, options and people
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowNode {
     /// The node's name
     pub node: String,

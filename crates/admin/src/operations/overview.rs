@@ -28,7 +28,6 @@ use crate::{
 /// Show all cluster members with their sessions and slots, and what needs attention
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowOverview {}
 
 /// The whole server at a glance.

@@ -91,7 +91,6 @@ impl Operation for List {
 /// Show an account's name and picture
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowProfile {
     /// The account's address
     pub jid: AccountJid,

@@ -26,7 +26,6 @@ const SEARCHED_ENTRIES_MAX: u32 = 50;
 /// Show one report, with its messages
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowReport {
     /// The report's id
     pub id: ReportId,

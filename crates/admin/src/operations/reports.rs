@@ -226,7 +226,6 @@ async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
 /// Dismiss a report, or all reports about one address
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Dismiss")]
 pub struct DismissReport {
     /// The report's id
     #[arg(required_unless_present = "about", conflicts_with_all = ["about", "host"])]

@@ -19,7 +19,6 @@ use crate::{
 /// Show the default settings of new rooms
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowRoomDefaults {
     /// The domain [default: the first domain]
     #[arg(long)]

@@ -26,7 +26,6 @@ const AFFILIATIONS: [&str; 5] = ["owner", "admin", "member", "outcast", "none"];
 /// Show one room: its settings, members and occupants
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowRoom {
     /// The room's address, such as lounge@rooms.example.org
     pub room: RoomJid,

@@ -203,7 +203,6 @@ fn require_reachable(domain: &str, failure: Option<String>) -> Result<(), CliErr
 /// Show what is queued for another domain, and why
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowRemoteDomain {
     /// The domain
     pub domain: DomainInput,

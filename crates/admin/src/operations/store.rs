@@ -23,7 +23,6 @@ pub struct Check {
 
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "CheckReport")]
 pub struct StoreCheckReport {
     /// The rows that were read.
     pub rows: u64,

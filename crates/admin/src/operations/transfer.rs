@@ -74,7 +74,6 @@ pub struct Describe {
 
 /// The settings of a domain, or the defaults if it is not served.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "DomainFacts")]
 pub struct DomainImportSettings {
     /// `accounts`, `rooms` or `nodes`. `null` if it is not served.
     pub role: Option<String>,
@@ -281,7 +280,6 @@ impl Operation for RecordKeyless {
 /// Show what earlier runs of an import have imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Earlier")]
 pub struct QueryPrevious {
     /// The query, as JSON
     pub json: String,
@@ -439,7 +437,6 @@ impl Operation for File {
 /// List the rooms or the nodes of a host, as owners of an export
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Listed")]
 pub struct ListOwners {
     /// The host
     pub domain: DomainInput,

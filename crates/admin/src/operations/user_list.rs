@@ -342,7 +342,6 @@ impl Operation for Search {
 /// Show one account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowAccount {
     /// The account's address
     pub jid: AccountJid,

@@ -15,7 +15,6 @@ use crate::{
 /// Show the message that new accounts get
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Show")]
 pub struct ShowWelcomeMessage {
     /// The domain [default: the first domain]
     #[arg(long)]

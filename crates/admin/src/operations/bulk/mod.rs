@@ -33,7 +33,6 @@ pub use report::BulkReport;
 /// their passwords and names, so it is safe to import the file again. Bad rows are reported and skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "Bulk")]
 pub struct CreateAccountsFromCsv {
     /// The CSV file
     #[schemars(example = &"username,password\njuliet,wherefore art thou\n")]
