@@ -90,8 +90,6 @@ struct SheetHeader {
     domain: Option<usize>,
     /// The column of the person's name, or those of the given name and the family name.
     full_name: Vec<usize>,
-    /// The one of two columns in `full_name` that is only called "name", and so may hold whole names.
-    plain_name: Option<usize>,
     groups: Option<usize>,
     /// The columns up to the last one with a name.
     columns: usize,
@@ -145,14 +143,6 @@ impl AccountSheet {
             SheetKind::Accounts => NO_HEADER,
             SheetKind::People => NO_PEOPLE_HEADER,
         })?;
-        // 0.2.0 read that column as the whole name. A list of surnames nearly always has one of a single word.
-        let whole_names = header.plain_name.filter(|column| {
-            let has_one_word = |cells: StringRecord| {
-                cells.get(*column).is_some_and(|cell| cell.split_whitespace().count() == 1)
-            };
-            let mut below = records(&text, delimiter).skip(row_index + 1).take(TABLE_ROWS_MAX);
-            kind == SheetKind::Accounts && !below.any(|(cells, _)| has_one_word(cells))
-        });
         let mut rows = Vec::new();
         let mut line = 1;
         for (number, (cells, raw)) in records(&text, delimiter).enumerate() {
@@ -166,7 +156,7 @@ impl AccountSheet {
                 ));
             }
             if number > row_index && !header.is_filler(&cells) {
-                rows.push(header.parse_row(first, &cells, raw.trim_matches('\n'), whole_names));
+                rows.push(header.parse_row(first, &cells, raw.trim_matches('\n')));
             }
             if rows.len() > TABLE_ROWS_MAX {
                 return Err(format!("the file has more than {TABLE_ROWS_MAX} rows: split it"));
@@ -209,7 +199,6 @@ impl SheetHeader {
         Some(Self {
             kind,
             name,
-            plain_name: if is_plain && full_name.len() == 2 { whole } else { None },
             full_name,
             groups: find(GROUP_COLUMNS),
             password: find(PASSWORD_COLUMNS),
@@ -285,8 +274,7 @@ impl SheetHeader {
         None
     }
 
-    /// `whole_names` is the column that gives a person's name alone, although the header has two.
-    fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str, whole_names: Option<usize>) -> SheetRow {
+    fn parse_row(&self, line: u64, cells: &StringRecord, raw: &str) -> SheetRow {
         let cell = |at| cells.get(at).unwrap_or_default();
         let domain = self.domain.map(|at| cell(at).trim().to_owned()).filter(|domain| !domain.is_empty());
         let optional = |column: Option<usize>| match column.map_or("", cell) {
@@ -322,11 +310,7 @@ impl SheetHeader {
                 .or_else(|| detect_corruption("password", password))
                 .or_else(|| self.find_formula_error(cells)),
         };
-        let name_columns = match &whole_names {
-            Some(column) if !is_blank(cell(*column)) => std::slice::from_ref(column),
-            _ => &self.full_name,
-        };
-        let name_parts: Vec<&str> = name_columns.iter().map(|at| unescape_formula(cell(*at))).collect();
+        let name_parts: Vec<&str> = self.full_name.iter().map(|at| unescape_formula(cell(*at))).collect();
         let groups = unescape_formula(self.groups.map_or("", cell).trim());
         SheetRow {
             line,
@@ -421,7 +405,7 @@ mod tests {
             ("login,Forename,Surname\nann,Ann,Lee", "Ann Lee", ""),
             ("login;Name;Surname\nann;Ann;Lee", "Ann Lee", ""),
             ("login;Name;First name\nann;Ann Lee;Ann", "Ann Lee", ""),
-            ("login;Name;First name\nann;Ann Lee;Annie", "Ann Lee", ""),
+            ("login;Vorname;Name\nann;Ana;García López\ntim;Tim;von Berg", "Ana García López", ""),
             ("login;Name;First name\nann;van Dyke;Ann\nbob;Lee;Bob", "Ann van Dyke", ""),
             ("login;Name;First name\nann;Lee;Lee", "Lee Lee", ""),
             ("jid,name\nann,'#N/A", "#N/A", ""),
