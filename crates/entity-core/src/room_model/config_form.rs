@@ -13,8 +13,6 @@ const ARCHIVE_DAYS_MAX: usize = 36_500;
 const TEXT_MAX: usize = 1_024;
 /// The prefix of fields that no specification defines (XEP-0068 3.4).
 pub const OWN_FIELDS: &str = "{urn:stentor:room-config:0}";
-/// The prefix that these fields had at first. Forms may still use it.
-const REGISTERED_FIELDS: &str = "muc#roomconfig_";
 
 /// How the value of a field is read and written.
 enum FieldAccessor {
@@ -309,8 +307,7 @@ impl RoomConfig {
             config.is_password_protected = password.first().is_some_and(|text| !text.is_empty());
         }
         for (var, label, value) in FIELDS {
-            let earlier = var.strip_prefix(OWN_FIELDS).map(|name| format!("{REGISTERED_FIELDS}{name}"));
-            if let Some(values) = earlier.and_then(|name| form.values(&name)).or_else(|| form.values(var)) {
+            if let Some(values) = form.values(var) {
                 let invalid = || {
                     not_acceptable(format!(
                         "The field \"{label}\" accepts {}.",

@@ -74,8 +74,8 @@ fn password_alone_protects_the_room() {
 }
 
 #[test]
-fn custom_fields_accept_their_legacy_names() {
-    for name in ["{urn:stentor:room-config:0}presencemax", "muc#roomconfig_presencemax"] {
-        assert_eq!(RoomConfig::default().with_form(&submitted(&[(name, &["7"])])).unwrap().shown_max, 7);
-    }
+fn own_field_is_set_only_by_its_namespaced_name() {
+    let shown_max = |name| RoomConfig::default().with_form(&submitted(&[(name, &["7"])])).unwrap().shown_max;
+    assert_eq!(shown_max("{urn:stentor:room-config:0}presencemax"), 7);
+    assert_eq!(shown_max("muc#roomconfig_presencemax"), RoomConfig::default().shown_max);
 }

@@ -66,7 +66,7 @@ pub(super) fn setting_fields(setting: Setting, is_on: bool) -> String {
         }
         Setting::Password => ("passwordprotectedroom", flag),
         Setting::NonAnonymous => ("whois", if is_on { "anyone" } else { "moderators" }),
-        Setting::SubscribesMembers => ("subscribemembers", flag),
+        Setting::SubscribesMembers => return field("{urn:stentor:room-config:0}subscribemembers", flag),
         Setting::HidesHistory => return field("{urn:stentor:room-config:0}hidehistory", flag),
         Setting::ReadOnly => return field("{urn:stentor:room-config:0}readonly", flag),
     };

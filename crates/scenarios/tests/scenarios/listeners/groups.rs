@@ -500,7 +500,7 @@ fn invited_account_is_subscribed_when_it_joins_the_group() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", true, &[ANNA]);
     operator_request(&mut scenario, "admin", "<item affiliation='owner' jid='anna@a.example'/>");
-    let setting = "<field var='muc#roomconfig_subscribemembers'><value>1</value></field>";
+    let setting = "<field var='{urn:stentor:room-config:0}subscribemembers'><value>1</value></field>";
     operator_request(
         &mut scenario,
         "owner",

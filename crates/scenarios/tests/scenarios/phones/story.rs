@@ -76,7 +76,7 @@ fn installs_and_chats(world: &mut World) {
     world.scenario.account(BEN);
     world.scenario.befriends(BEN, bare(ANN).as_str());
     world.ann_creates(FAMILY, &[MEMBERS_ONLY]);
-    world.ann_creates(NEIGHBOURS, &["muc#roomconfig_subscribemembers"]);
+    world.ann_creates(NEIGHBOURS, &["{urn:stentor:room-config:0}subscribemembers"]);
     world.ann_affiliates_ben(FAMILY, "member");
     world.uses(0, |phone, scenario| {
         for room in [FAMILY, CLUB, PUB] {

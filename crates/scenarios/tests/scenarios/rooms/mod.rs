@@ -44,6 +44,7 @@ mod user_created;
 mod voice;
 mod without_direct_chats;
 
+use stentor_entity_core::room_model::{OWN_FIELDS, RoomConfig};
 use stentor_scenarios::Scenario;
 
 const R: &str = "coven@rooms.a.example";
@@ -80,8 +81,16 @@ fn configures(scenario: &mut Scenario, client: &str, config: &[(&str, &str)]) {
 
 /// Submits the form with these fields to another room.
 fn configures_at(scenario: &mut Scenario, client: &str, room: &str, config: &[(&str, &str)]) {
-    let field = |(var, value): &(&str, &str)| {
-        let var = if var.contains('#') { (*var).to_owned() } else { format!("muc#roomconfig_{var}") };
+    let known = RoomConfig::default().fields();
+    let field = |(name, value): &(&str, &str)| {
+        let own = format!("{OWN_FIELDS}{name}");
+        let var = if name.contains('#') {
+            (*name).to_owned()
+        } else if known.iter().any(|field| field.name == own) {
+            own
+        } else {
+            format!("muc#roomconfig_{name}")
+        };
         format!("<field var='{var}'><value>{value}</value></field>")
     };
     let fields: String = config.iter().map(field).collect();
