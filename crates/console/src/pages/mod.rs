@@ -244,8 +244,7 @@ pub(crate) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
         (SESSIONS, _) => usage::sessions(request).await,
         (SPACE, _) => usage::space(request).await,
         (BACKUPS, _) => backups::page(request).await,
-        // The second path is that of earlier releases.
-        (SETTINGS | "/console/glance", _) => settings::page(request).await,
+        (SETTINGS, _) => settings::page(request).await,
         (CERTIFICATES, _) => domains::certificates(request).await,
         (COMPONENTS, _) => integrations::components(request).await,
         (WEBHOOKS, _) => integrations::webhooks(request).await,
