@@ -61,7 +61,7 @@ def main() -> None:
     receiver = start_receiver()
     assert call("whoami").role is models.Role.ADMINISTER
     assert call("token.create", name="more", role="administer").token
-    assert call("overview").members[0].state is models.MemberState.SERVING
+    assert call("overview").members[0].state == "serving"
     call("user.add", jid=NURSE, password=base64.b64encode(os.urandom(12)).decode())
     call("room.create", room=ROOM, owner=NURSE)
     call("room.config", room=ROOM, membersonly=True, maxusers=12, whois="anyone")

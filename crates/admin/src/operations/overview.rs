@@ -75,7 +75,7 @@ pub struct ClusterMemberOverview {
     /// True if the cluster member is gone without having been stopped. It is listed until it returns or is dismissed.
     #[serde(default)]
     pub has_crashed: bool,
-    /// True if the cluster member runs, but cannot write to the store. Its state is then `unreachable`.
+    /// True if the cluster member's state is `stalled`.
     #[serde(default)]
     pub is_stalled: bool,
     /// Problems that need attention on this cluster member. The responding server also lists cluster-wide
@@ -89,7 +89,7 @@ pub struct ClusterMemberOverview {
     pub scripts: Vec<ScriptEntry>,
 }
 
-/// The state of a cluster member, as the responding server sees it.
+/// The state of a cluster member, as the responding server sees it. Later releases add values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "MemberState")]
@@ -100,7 +100,9 @@ pub enum ClusterMemberState {
     Serving,
     /// It is handing over its slots before it stops.
     Draining,
-    /// There is no link to it, it does not respond to gossip, or it cannot write to the store.
+    /// It runs, but cannot write to the store.
+    Stalled,
+    /// There is no link to it, or it does not respond to gossip.
     Unreachable,
     /// It has left the cluster, or was removed.
     Gone,
@@ -108,11 +110,12 @@ pub enum ClusterMemberState {
 
 impl ClusterMemberState {
     /// The name of the state, as it is displayed.
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
             Self::Serving => "serving",
             Self::Draining => "draining",
+            Self::Stalled => "stalled",
             Self::Unreachable => "unreachable",
             Self::Gone => "gone",
         }
@@ -232,7 +235,7 @@ impl Operation for ShowOverview {
     fn format_output(&self, overview: &ServerOverview) -> Vec<String> {
         let row = |member: &ClusterMemberOverview| {
             let sessions = member.sessions.map_or("?".to_owned(), |sessions| sessions.to_string());
-            vec![member.name.clone(), member.state_name().to_owned(), sessions, member.slots.to_string()]
+            vec![member.name.clone(), member.state.name().to_owned(), sessions, member.slots.to_string()]
         };
         let rows: Vec<_> = overview.members.iter().map(row).collect();
         let mut lines = table(&["MEMBER", "STATE", "SESSIONS", "SLOTS"], &rows);
@@ -262,11 +265,6 @@ impl Operation for ShowOverview {
 }
 
 impl ClusterMemberOverview {
-    /// The name of the cluster member's state, as it is displayed.
-    pub fn state_name(&self) -> &'static str {
-        if self.is_stalled { "stalled" } else { self.state.name() }
-    }
-
     fn new(name: String, state: ClusterMemberState, slots: u64) -> Self {
         Self {
             name,
@@ -300,8 +298,7 @@ impl ClusterMemberOverview {
         };
         let is_stalled = is_stalled && self.state == ClusterMemberState::Serving;
         Self {
-            // Released clients know only the present states.
-            state: if is_stalled { ClusterMemberState::Unreachable } else { self.state },
+            state: if is_stalled { ClusterMemberState::Stalled } else { self.state },
             is_stalled,
             sessions: Some(sessions),
             version: Some(version),

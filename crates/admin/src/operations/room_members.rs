@@ -6,6 +6,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::EntityKey;
+use stentor_entity_core::account_model::DisableCause;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     DescribeRoomMembers, RoomMemberDescription, RoomMemberDescriptions, SubscriptionObstacle,
@@ -34,7 +35,7 @@ pub struct RoomMemberState {
     pub reason: Option<UnsubscribedReason>,
 }
 
-/// Why a member is not subscribed.
+/// Why a member is not subscribed. Later releases add values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum UnsubscribedReason {
@@ -44,7 +45,11 @@ pub enum UnsubscribedReason {
     Pending,
     /// The `room_enter` hook refuses the account. It is asked again when the scripts or the account's claims change.
     Refused,
-    /// The account is banned from the server, or disabled. It is subscribed when that ends.
+    /// The account is disabled, because the person has left. It is subscribed when it is enabled.
+    Left,
+    /// The account is suspended. It is subscribed when it is enabled.
+    Suspended,
+    /// The account is banned from the server. It is subscribed when the ban is lifted.
     Banned,
     /// The room or the account has too many subscriptions. Repeat the call when there is space.
     Full,
@@ -76,7 +81,9 @@ impl UnsubscribedReason {
             }
             Self::Pending => "the account or a script has not responded yet, and the server goes on trying",
             Self::Refused => "a script refuses the account",
-            Self::Banned => "the account is banned or disabled",
+            Self::Left => "the account is disabled, because the person has left",
+            Self::Suspended => "the account is suspended",
+            Self::Banned => "the account is banned",
             Self::Full => "the room or the account has too many subscriptions",
             Self::OptedOut => "the person has unsubscribed, or has blocked the room",
             Self::Foreign => "the person belongs to another tenant or server",
@@ -150,9 +157,11 @@ async fn with_account_state(
     }
     let account = BareJid::parse(&member.jid).map_err(ControlError::internal)?;
     let Some(disabled) = context.disabled_record(&account).await? else { return Ok(member) };
-    let reason = match disabled.deletion {
-        Some(_) => UnsubscribedReason::NoAccount,
-        None => UnsubscribedReason::Banned,
+    let reason = match disabled.gravest().cause {
+        _ if disabled.deletion.is_some() => UnsubscribedReason::NoAccount,
+        DisableCause::Left => UnsubscribedReason::Left,
+        DisableCause::Suspended => UnsubscribedReason::Suspended,
+        DisableCause::Banned => UnsubscribedReason::Banned,
     };
     Ok(RoomMemberState { subscribed: false, reason: Some(reason), ..member })
 }

@@ -144,7 +144,9 @@ fn member_card(
     let tone = match member.state {
         ClusterMemberState::Serving => StatusTone::Good,
         ClusterMemberState::Joining | ClusterMemberState::Draining => StatusTone::Warn,
-        ClusterMemberState::Unreachable | ClusterMemberState::Gone => StatusTone::Bad,
+        ClusterMemberState::Stalled | ClusterMemberState::Unreachable | ClusterMemberState::Gone => {
+            StatusTone::Bad
+        }
     };
     let note = match (member.gone_seconds, member.uptime_seconds.zip(member.version.as_ref())) {
         (Some(seconds), _) if member.has_crashed => format!("Crashed {}", ago(seconds)),
@@ -158,7 +160,7 @@ fn member_card(
             request.action("Dismiss", &cluster::DismissClusterMember::METADATA, &[("name", &member.name)]),
         )
     } else {
-        (member.state_name(), None)
+        (member.state.name(), None)
     };
     ClusterMemberCard {
         name: member.name.clone(),
@@ -178,10 +180,9 @@ fn member_card(
 fn concerns(request: &ConsoleRequest, overview: &ServerOverview) -> Vec<NoticeBox> {
     let notice = |tone, lead: String, text: &str| NoticeBox { lead, ..NoticeBox::new(tone, text) };
     let mut notices: Vec<NoticeBox> = Vec::new();
-    for ClusterMemberOverview { name, state, has_crashed, is_stalled, concerns, .. } in &overview.members {
+    for ClusterMemberOverview { name, state, has_crashed, concerns, .. } in &overview.members {
         notices.extend(match state {
-            // A stall is among the member's alerts.
-            ClusterMemberState::Unreachable if !is_stalled => Some(notice(
+            ClusterMemberState::Unreachable => Some(notice(
                 StatusTone::Bad,
                 format!("{name} is not responding."),
                 "If its lease expires, the other cluster members take over its slots.",

@@ -154,7 +154,7 @@ fn unfinished_write_is_reported_until_it_is_committed() {
     set(&postgres, "synchronous_standby_names", "lost");
     let mut add = stentor(folder, &["user", "add", "a@example.org", "--password", "secret"]);
     let _adding = ChildProcess::spawn(add.stdout(Stdio::null()).stderr(Stdio::null())).expect("it runs");
-    let warnings = warnings_in_state(folder, "unreachable");
+    let warnings = warnings_in_state(folder, "stalled");
     assert_matches!(&warnings[..], [text] if text.contains("have not finished"));
     let metrics = values(http);
     assert!(metrics["stentor_store_oldest_write_seconds"] >= 10.0);
@@ -175,10 +175,9 @@ fn member_without_its_database_is_not_shown_as_serving() {
     let (_server, http) = monitored(&postgres, folder, MEMBER);
     warnings_in_state(folder, "serving");
     drop(postgres);
-    let is_stalled = || String::from_utf8_lossy(&run(folder, &["overview"]).stdout).contains("stalled");
-    poll_until(TIMEOUT, || is_stalled().then_some(())).expect("the overview shows the stall");
-    let warnings = warnings_in_state(folder, "unreachable");
+    let warnings = warnings_in_state(folder, "stalled");
     assert_matches!(&warnings[..], [text] if text.contains("cannot renew its lease"));
+    assert!(String::from_utf8_lossy(&run(folder, &["overview"]).stdout).contains("stalled"));
     assert_eq!((get(http, "/ready").0, get(http, "/health").0), ("503".to_owned(), "200".to_owned()));
 }
 

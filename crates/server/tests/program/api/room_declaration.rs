@@ -112,7 +112,7 @@ fn operations_report_a_member_who_is_not_subscribed() {
 }
 
 #[test]
-fn banned_account_is_not_reported_as_subscribed() {
+fn disabled_member_is_reported_with_the_gravest_cause() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
     let state = || {
@@ -123,6 +123,12 @@ fn banned_account_is_not_reported_as_subscribed() {
     assert_eq!(state(), json!([false, "banned"]));
     api.call("user.unban", json!({ "jid": JULIET }));
     assert_eq!(state(), json!([true, null]));
+    for cause in ["left", "suspended"] {
+        api.call("user.disable", json!({ "jid": JULIET, "cause": cause }));
+        assert_eq!(state(), json!([false, cause]));
+    }
+    api.call("user.enable", json!({ "jid": JULIET }));
+    assert_eq!(state(), json!([true, null]));
     api.stop();
 }
 
@@ -132,7 +138,7 @@ fn no_operation_reports_a_disabled_account_as_subscribed() {
     api.server.ensure_account(JULIET);
     api.call("room.set", json!({ "room": ROOM, "members": [JULIET] }));
     api.call("user.disable", json!({ "jid": JULIET }));
-    let warnings = json!([format!("{JULIET} is not subscribed: the account is banned or disabled")]);
+    let warnings = json!([format!("{JULIET} is not subscribed: the account is suspended")]);
     let affiliated =
         api.call("room.affiliate", json!({ "room": ROOM, "person": JULIET, "affiliation": "admin" }));
     assert_eq!(affiliated["warnings"], warnings);
