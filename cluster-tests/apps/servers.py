@@ -143,7 +143,7 @@ class Stentor:
         return json.loads(result.stdout)
 
     def add_user(self, jid):
-        self.run("user", "add", jid, "--password-stdin", input=PASSWORD)
+        self.run("user", "create", jid, "--password-stdin", input=PASSWORD)
 
     def connected_count(self):
         return sum(bool(session.get("peer")) for session in self.run("session", "list"))

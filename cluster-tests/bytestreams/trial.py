@@ -44,7 +44,7 @@ def add_setting(server, behind, text):
 
 
 def add_account(server, name):
-    command = [server.options.stentor, f"--config={server.folder}/stentor.toml", "user", "add", "--password-stdin"]
+    command = [server.options.stentor, f"--config={server.folder}/stentor.toml", "user", "create", "--password-stdin"]
     subprocess.run([*command, f"{name}@{server.domain}"], input=PASSWORD, text=True, check=True, capture_output=True)
 
 

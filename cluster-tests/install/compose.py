@@ -87,7 +87,7 @@ for member in MEMBERS:
     until(member, "stentor", "status")
 accounts = [f"user{number}@example.org" for number in range(12)]
 for account in accounts:
-    subprocess.run(inside("a", "stentor", "user", "add", account, "--password-stdin"), input="secret", text=True, check=True)
+    subprocess.run(inside("a", "stentor", "user", "create", account, "--password-stdin"), input="secret", text=True, check=True)
 located = [until("c", "stentor", "cluster", "locate", account) for account in accounts]
 print("".join(located))
 

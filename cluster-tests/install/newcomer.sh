@@ -298,7 +298,7 @@ start() {
     done
 }
 start
-echo secret | inside stentor user add juliet@example.org --password-stdin
+echo secret | inside stentor user create juliet@example.org --password-stdin
 inside stentor stop
 wait $container
 start
@@ -306,7 +306,7 @@ inside stentor user show juliet@example.org
 until inside stentor --json backups list | grep '"is_scheduled": *true'; do sleep 0.2; done
 inside stentor backups create
 backup=$(inside stentor backups list | awk 'NR == 2 { print $NF }')
-inside stentor user remove --yes juliet@example.org
+inside stentor user delete --yes juliet@example.org
 inside stentor stop
 wait $container
 fenced console container.md "Restore a nightly backup" |

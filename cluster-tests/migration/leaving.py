@@ -91,7 +91,7 @@ def leave(folder, peer):
     export = folder / f"for-{peer}"
     with Stentor(folder / f"before-{peer}").running() as old:
         for name in ["juliet", "romeo", "nurse", "tybalt"]:
-            subprocess.run([*old.program, "user", "add", f"{name}@{DOMAIN}", "--password-stdin"],
+            subprocess.run([*old.program, "user", "create", f"{name}@{DOMAIN}", "--password-stdin"],
                            input=f"{name}'s wörd\n", text=True, check=True, stdout=subprocess.DEVNULL)
         old.run("user", "disable", TYBALT)
         asyncio.run(fill(old))

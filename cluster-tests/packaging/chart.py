@@ -305,7 +305,7 @@ def three_members_form_a_cluster_and_pass_a_message(release):
     release.helm("install")
     pods = release.settle(3)
     for user in ["juliet", "romeo", "nurse"]:
-        pods[1].exec("user", "add", "--password-stdin", f"{user}@{DOMAIN}", given=PASSWORD)
+        pods[1].exec("user", "create", "--password-stdin", f"{user}@{DOMAIN}", given=PASSWORD)
     chat(pods[0], pods[2])
     assert json.loads(pods[0].exec("--json", "check"))["mistakes"] == []
 

@@ -12,7 +12,7 @@ const PAYLOAD_BYTES_MAX = 4096;
 
 /** @param {string} jid An account, which is created. */
 async function logIn(jid) {
-  await stentor("user", "add", jid, "--password", "secret");
+  await stentor("user", "create", jid, "--password", "secret");
   const [username, domain] = jid.split("@");
   const xmpp = client({ service: "xmpps://localhost:5223", domain, username, password: "secret", timeout: DEADLINE });
   // start() may miss the only stream header of a login by SASL2, and would wait for another.

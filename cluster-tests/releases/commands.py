@@ -15,16 +15,16 @@ from session import Release, Session, UnsupportedError
 USAGE_ERROR = 2
 # Commands that change the machine, start or end the server, or need the rest of a shell script.
 # A domain is deleted by the manual's next command, which waits for the end.
-NOT_RUN = re.compile(r"^(setup|serve|stop|init|restore)\b| /|[|&$]|^domain (delete|remove) \S+$")
+NOT_RUN = re.compile(r"^(setup|serve|stop|init|restore)\b| /|[|&$]|^domain delete \S+$")
 ONLY_READS = re.compile(r"reload|\w+ (list|rooms|show|count)\b")
 OWN_COMMANDS = f"""
 check
 status
 version
 reload
-user add tybalt@example.org --password {PASSWORD}
-user add tybalt@example.org --password again
-user add nobody@unknown.example --password {PASSWORD}
+user create tybalt@example.org --password {PASSWORD}
+user create tybalt@example.org --password again
+user create nobody@unknown.example --password {PASSWORD}
 user passwd tybalt@example.org --password changed
 user passwd nobody@example.org --password changed
 user disable tybalt@example.org
@@ -35,16 +35,16 @@ user enable tybalt@example.org
 user befriend tybalt@example.org romeo@example.org
 user count
 session list
-client list juliet@example.org
+device list juliet@example.org
 room create lounge@rooms.example.org --owner juliet@example.org
 room create lounge@rooms.example.org --owner romeo@example.org
-room config lounge@rooms.example.org roomname=Lounge membersonly=1
-room config lounge@rooms.example.org colour=red
+room change lounge@rooms.example.org roomname=Lounge membersonly=1
+room change lounge@rooms.example.org colour=red
 room affiliate lounge@rooms.example.org romeo@example.org member
 room show lounge@rooms.example.org
 room list
 user rooms romeo@example.org
-room destroy lounge@rooms.example.org
+room delete lounge@rooms.example.org
 room show lounge@rooms.example.org --config stentor.toml
 group create team@example.org juliet@example.org romeo@example.org --name Team
 group list
@@ -52,9 +52,9 @@ node create juliet@example.org readings max_items=100000
 node create juliet@example.org news max_items=10
 node list juliet@example.org
 message send romeo@example.org juliet@example.org Hello
-invite
+invitation create
 token create monitoring
-admin grant romeo@example.org --role administer
+admin add romeo@example.org --role administer
 user disable romeo@example.org
 s2s list
 cluster status
@@ -62,7 +62,7 @@ backup monday
 backup monday --config stentor.toml
 check --config missing.toml
 session kick juliet@example.org
-user remove tybalt@example.org
+user delete tybalt@example.org
 stop
 status --config stentor.toml
 """

@@ -106,7 +106,7 @@ class Server:
 
     def add_accounts(self, *names: str) -> None:
         for name in names:
-            self.must(f"user add {name}@{DOMAIN} --password {PASSWORD}")
+            self.must(f"user create {name}@{DOMAIN} --password {PASSWORD}")
 
     def description(self) -> bytes:
         """The OpenAPI file."""

@@ -74,7 +74,13 @@ function room_message(stanza, it) report("room_message", it, stanza) end
 """
 # The flags whose names differ from those of their fields.
 FLAGS = {"members": "member", "owners": "owner", "admins": "admin", "groups": "group", "publishers": "publisher",
-         "subscribers": "subscriber"}
+         "subscribers": "subscriber", "host": "domain"}
+# The commands whose words differ from the names of their operations.
+COMMANDS = {"admin.grant": "admin add", "admin.revoke": "admin remove", "client.list": "device list",
+            "client.remove": "device remove", "domain.add": "domain create", "domain.remove": "domain delete",
+            "invitation.revoke": "invitation delete", "invite": "invitation create", "room.config": "room change",
+            "room.destroy": "room delete", "room.set-defaults": "room change-defaults", "token.revoke": "token delete",
+            "user.add": "user create", "user.remove": "user delete"}
 # The fields that are arguments, where these are not the required ones.
 ARGUMENTS = {"group.create": ["group", "members"], "welcome.change": ["text"], "report.dismiss": ["id"],
              "user.passwd": ["jid"], "room.create": ["room"], "admin.grant": ["jid"], "group.move-all": [],
@@ -128,7 +134,8 @@ def new_keys() -> dict[str, str]:
 def command_line(operation: str, fields: dict[str, Any], description: Any) -> str:
     """The required fields are the arguments, in their order. A room's settings are written as NAME=VALUE."""
     schema, room_settings = input_schema(description, operation), input_schema(description, "room.config")["properties"]
-    words = operation.removesuffix(".page").split(".")
+    unpaged = operation.removesuffix(".page")
+    words = COMMANDS.get(unpaged, unpaged.replace(".", " ")).split()
     arguments = ARGUMENTS.get(operation, schema.get("required", []))
     for name in sorted(fields, key=lambda name: arguments.index(name) if name in arguments else len(arguments)):
         values = fields[name] if isinstance(fields[name], list) else [fields[name]]

@@ -126,7 +126,7 @@ def backup(stores: Stores) -> Iterator[Figure]:
 def removal(stores: Stores) -> Iterator[Figure]:
     one, before = Deployment(stores.bench, stores.large, 1), stores.large.deleted_rows()
     yield disturbed(stores, one, f"an account of {stores.sizes.entries:,} entries is removed",
-                    ["user", "remove", "--yes", f"large@{DOMAIN}"],
+                    ["user", "delete", "--yes", f"large@{DOMAIN}"],
                     lambda: f"{stores.large.deleted_rows() - before:,} rows were deleted")
 
 

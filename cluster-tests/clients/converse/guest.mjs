@@ -40,7 +40,7 @@ async function arrive(step) {
   await fits(page, "login");
   step("/ leads to the chat, which shows the domain");
 
-  const invitation = await operate("invite", alice);
+  const invitation = await operate("invitation", "create", alice);
   await page.goto(invitation.url);
   await fits(page, "invitation");
   await submit(page, { username: "ben volio", password: GUEST_PASSWORD, repeated: GUEST_PASSWORD });
@@ -100,7 +100,7 @@ async function makeRoom(step, page, other) {
 async function withoutScripts(step) {
   const page = await blank();
   await page.setJavaScriptEnabled(false);
-  const invitation = await operate("invite", "--name", "mercutio");
+  const invitation = await operate("invitation", "create", "--name", "mercutio");
   await page.goto(invitation.url);
   const send = async (fields) => (await Promise.all([page.waitForNavigation(), submit(page, fields)]))[0];
   const text = async (selector) => page.$eval(selector, (element) => element.textContent);

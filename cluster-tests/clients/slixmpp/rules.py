@@ -134,7 +134,7 @@ async def rooms(juliet, romeo, url):
 async def accounts():
     await stentor(f"room create {BALL} --owner {JULIET}")
     await install("welcome", f'role = "administer"\noptions = {{ contact = "{ROMEO}", room = "{BALL}" }}')
-    await stentor(f"user add nurse@{DOMAIN} --password {SECRET}")
+    await stentor(f"user create nurse@{DOMAIN} --password {SECRET}")
     nurse = await Client("nurse", SECRET).online()
     await nurse.hears("Welcome! Write to romeo")
 

@@ -236,7 +236,7 @@ fn one_member_orders_and_another_responds_to_challenges() -> Result {
 }
 
 fn log_in(cluster: &TestCluster, member: &str, domain: &str) -> Result {
-    cluster.run_json(member, &["user", "add", &format!("juliet@{domain}"), "--password", PASSWORD])?;
+    cluster.run_json(member, &["user", "create", &format!("juliet@{domain}"), "--password", PASSWORD])?;
     let address = cluster.client_address(member, TlsMode::Direct);
     let root = cluster.folder().join("root.pem");
     TestClient::log_in_at(domain, address, &root, ("juliet", PASSWORD), "x")?.leave()
@@ -249,7 +249,7 @@ fn stored_domain_fails_and_recovers(
     orderer: &str,
 ) -> Result {
     let failing = |cluster: &TestCluster| cluster.metric(member, "stentor_certificate_orders_failing");
-    cluster.run_json(member, &["domain", "add", "s.example"])?;
+    cluster.run_json(member, &["domain", "create", "s.example"])?;
     let found = wait_for(cluster, member, "s.example", "order", &json!("failed"))?;
     assert!(found["error"].as_str().unwrap().starts_with("s.example: "), "{found}");
     assert_eq!(failing(cluster)?, 1);

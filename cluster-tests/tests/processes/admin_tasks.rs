@@ -28,7 +28,7 @@ fn admin_tasks_reach_all_members() -> Result {
     fs::write(&file, format!("username,password\n{rows}")).map_err(|error| error.to_string())?;
     assert_eq!(run_command(&cluster, "a", &format!("user bulk {}", file.display()), "/created")?, COUNT + 1);
 
-    run_command(&cluster, "a", "room set-defaults membersonly=1", "")?;
+    run_command(&cluster, "a", "room change-defaults membersonly=1", "")?;
     let mut spammer = TestClient::log_in(
         cluster.client_address("b", TlsMode::Direct),
         cluster.ca_file(),

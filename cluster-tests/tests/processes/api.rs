@@ -88,14 +88,14 @@ fn any_member_serves_the_api_and_sends_only_once() -> Result {
         assert_eq!(archived(&format!("u{sender}"))?, 1);
     }
     cluster.wait_until("the messages arrive", |_| Ok(archived("boss")? == SENDERS))?;
-    cluster.run_json("b", &["token", "revoke", text("id")])?;
+    cluster.run_json("b", &["token", "delete", text("id")])?;
     assert_eq!(call_api(b, token, "status", &json!({}))?.0, 401);
     Ok(())
 }
 
 /// One of the two connections is not at the member that serves the account.
 fn role_holds_at_each_member(cluster: &TestCluster) -> Result {
-    cluster.run_json("b", &["admin", "grant", &format!("boss@{DOMAIN}"), "--role", "read"])?;
+    cluster.run_json("b", &["admin", "add", &format!("boss@{DOMAIN}"), "--role", "read"])?;
     for member in MEMBERS {
         let address = cluster.client_address(member, TlsMode::Direct);
         let mut client =

@@ -342,7 +342,7 @@ fn survives_its_primary(store: &str, change: &str) -> Result {
     assert!(script.run(&["status"])?.contains(&format!("database  {node}  dead\n")));
     // An attempt that timed out may have added the account.
     let has_account = |name: &str| {
-        let add = || script.run(&["stentor", "2", "user", "add", name, "--password", "pencil-8f3a1c"]);
+        let add = || script.run(&["stentor", "2", "user", "create", name, "--password", "pencil-8f3a1c"]);
         let show = || script.run(&["stentor", "3", "user", "show", name]);
         poll_until(2 * TIMEOUT, || add().or_else(|_| show()).ok()).ok_or(format!("{name}: {:?}", show()))
     };

@@ -37,7 +37,7 @@ fn administrator_manages_an_account_by_xep_0133() -> Result {
     let mut command = script("administration.py")?;
     let server = StandaloneServer::start(OfferedMechanisms::ScramOnly)?;
     server.add_user("admin", "admin")?;
-    server.run_command(&["admin", "grant", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
+    server.run_command(&["admin", "add", &format!("admin@{DOMAIN}"), "--role", "administer"])?;
     let address = server.address(TlsMode::Starttls);
     command.args([&address.ip().to_string(), &address.port().to_string(), DOMAIN]);
     scripted_scenario::run_script(command.arg(server.ca_file()), &server).map(drop)

@@ -33,7 +33,7 @@ fn domains_change_on(engine: DatabaseEngine) -> Result {
     cluster.run(&["init", "s.example", "t.example", "h.example", "--folder", "made"])?;
     MEMBERS.iter().try_for_each(|name| cluster.launch(name, PROFILE))?;
     cluster.wait_until_stable(&MEMBERS)?;
-    cluster.run_json("a", &["domain", "add", "s.example"])?;
+    cluster.run_json("a", &["domain", "create", "s.example"])?;
     add_accounts(&cluster, "b", "s.example")?;
     addition_waits_for_a_silent_member(&mut cluster)?;
     reload_adds_a_host(&mut cluster)?;
@@ -43,7 +43,7 @@ fn domains_change_on(engine: DatabaseEngine) -> Result {
 fn add_accounts(cluster: &TestCluster, member: &str, domain: &str) -> Result {
     (0..ACCOUNTS).try_for_each(|number| {
         cluster
-            .run_json(member, &["user", "add", &format!("u{number}@{domain}"), "--password", PASSWORD])
+            .run_json(member, &["user", "create", &format!("u{number}@{domain}"), "--password", PASSWORD])
             .map(drop)
     })
 }
@@ -94,10 +94,10 @@ fn state(cluster: &TestCluster, member: &str, domain: &str) -> Result<Value> {
 fn addition_waits_for_a_silent_member(cluster: &mut TestCluster) -> Result {
     cluster.signal("c", "STOP")?;
     // On a slow machine the command may give up first. Then a member finishes the change.
-    if let Err(error) = cluster.run_json("a", &["domain", "add", "t.example"]) {
+    if let Err(error) = cluster.run_json("a", &["domain", "create", "t.example"]) {
         assert!(error.contains("timed-out"), "{error}");
         cluster.wait_until("it is open", |cluster| match state(cluster, "a", "t.example")? {
-            Value::Null => cluster.run_json("a", &["domain", "add", "t.example"]).map(|_| true),
+            Value::Null => cluster.run_json("a", &["domain", "create", "t.example"]).map(|_| true),
             state => Ok(state == "open"),
         })?;
     }
@@ -125,7 +125,7 @@ fn reload_adds_a_host(cluster: &mut TestCluster) -> Result {
     assert_eq!(state(cluster, "a", "h.example")?, "adding");
     assert!(
         cluster
-            .run_json("a", &["domain", "add", "x.example"])
+            .run_json("a", &["domain", "create", "x.example"])
             .is_err_and(|error| error.contains("different hosts"))
     );
     assert!(!reload(cluster, "c")?.contains("take effect"));
@@ -151,12 +151,12 @@ fn removal_survives_a_killed_member(cluster: &mut TestCluster) -> Result {
         assert!(client.receive()?.child("host-gone").is_some());
     }
     assert!(MEMBERS.iter().all(|member| log_in(cluster, member, 0, "t.example").is_err()));
-    cluster.run_json("c", &["domain", "remove", "t.example"])?;
+    cluster.run_json("c", &["domain", "delete", "t.example"])?;
     cluster.kill("c");
     for member in ["a", "b"] {
         cluster.wait_until("it is removed", |cluster| Ok(state(cluster, member, "t.example")?.is_null()))?;
     }
-    cluster.run_json("b", &["domain", "add", "t.example"])?;
-    assert_eq!(cluster.run_json("a", &["user", "list", "--host", "t.example"])?, json!([]));
+    cluster.run_json("b", &["domain", "create", "t.example"])?;
+    assert_eq!(cluster.run_json("a", &["user", "list", "--domain", "t.example"])?, json!([]));
     Ok(())
 }

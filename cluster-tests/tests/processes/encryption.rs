@@ -38,7 +38,7 @@ fn members_exchange_encrypted_messages_in_room() -> Result {
     with_two_clients(|server, users| {
         server.run_command(&["room", "create", &room, "--owner", &jid("alice")])?;
         // Clients encrypt only in such rooms. The room shows everybody's address, and only members may enter.
-        server.run_command(&["room", "config", &room, "whois=anyone", "membersonly=1"])?;
+        server.run_command(&["room", "change", &room, "whois=anyone", "membersonly=1"])?;
         server.run_command(&["room", "affiliate", &room, &jid("bob"), "member"])?;
         for (driver, name) in users.iter_mut() {
             driver.send_command(json!({"do": "join", "room": room, "nick": name}))?;

@@ -68,8 +68,8 @@ fn wait_for_takeover(cluster: &TestCluster, index: usize) -> Result {
 
 fn any_member_responds(cluster: &TestCluster) -> Result {
     let new = format!("new@{DOMAIN}");
-    cluster.run_json("a", &["user", "add", &new, "--password", "secret"])?;
-    let again = cluster.run_json("c", &["user", "add", &new, "--password", "x"]).expect_err("it is there");
+    cluster.run_json("a", &["user", "create", &new, "--password", "secret"])?;
+    let again = cluster.run_json("c", &["user", "create", &new, "--password", "x"]).expect_err("it is there");
     assert!(again.contains("already exists"), "{again}");
     cluster.run_json("c", &["user", "befriend", &new, &accounts::jid(0)])?;
     for number in 0..8 {

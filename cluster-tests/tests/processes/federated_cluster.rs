@@ -58,7 +58,7 @@ impl RemoteServer {
         let mut add = Command::new(&program);
         add.current_dir(folder.path()).args([
             "user",
-            "add",
+            "create",
             "--password-stdin",
             &format!("romeo@{REMOTE_DOMAIN}"),
         ]);

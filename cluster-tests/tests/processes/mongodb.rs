@@ -58,11 +58,11 @@ fn one_is_killed(cluster: &mut TestCluster) -> Result {
 
 /// One domain with one account remains.
 fn add_and_remove_domains(cluster: &TestCluster) -> Result {
-    cluster.run_json("a", &["domain", "add", "kept.example", "gone.example"])?;
+    cluster.run_json("a", &["domain", "create", "kept.example", "gone.example"])?;
     for account in ["u@kept.example", "u@gone.example"] {
-        cluster.run_json("b", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+        cluster.run_json("b", &["user", "create", account, "--password", "pencil-8f3a1c"])?;
     }
-    cluster.run_json("c", &["domain", "remove", "gone.example", "--wait"])?;
+    cluster.run_json("c", &["domain", "delete", "gone.example", "--wait"])?;
     check_retained_domain(cluster)
 }
 

@@ -13,12 +13,12 @@ fn cluster_continues_from_a_standby_without_last_commits() -> Result {
     let mut cluster = cluster(&["a", "b", "c"])?;
     let jid = |name: &str| format!("{name}@{DOMAIN}");
     cluster.start(&["a", "b"])?;
-    cluster.run_json("a", &["user", "add", &jid("alice"), "--password", "secret"])?;
+    cluster.run_json("a", &["user", "create", &jid("alice"), "--password", "secret"])?;
     cluster.add_stale_standby()?;
     // This changes the table of members. Each member also writes something.
     cluster.start(&["c"])?;
     for number in 0..12 {
-        cluster.run_json("b", &["user", "add", &jid(&format!("lost{number}")), "--password", "secret"])?;
+        cluster.run_json("b", &["user", "create", &jid(&format!("lost{number}")), "--password", "secret"])?;
     }
     cluster.fail_over()?;
     // Each member knows something that the database has lost.
@@ -30,7 +30,7 @@ fn cluster_continues_from_a_standby_without_last_commits() -> Result {
     let users = cluster.run_json("c", &["user", "list"])?;
     assert_eq!(users.as_array().map(Vec::len), Some(1), "{users}");
     for number in 0..12 {
-        cluster.run_json("b", &["user", "add", &jid(&format!("lost{number}")), "--password", "secret"])?;
+        cluster.run_json("b", &["user", "create", &jid(&format!("lost{number}")), "--password", "secret"])?;
     }
     cluster.kill("b");
     cluster.wait_until_stable(&["a", "c"])?;

@@ -26,7 +26,7 @@ fn restored_old_backup_runs_at_the_previous_level_until_finish() -> Result<(), S
     let is_new =
         |member: &&serde_json::Value| member["lowest_level"] == PREVIOUS && member["highest_level"] == NEWEST;
     assert_eq!(members.iter().filter(is_new).count(), 2, "{status}");
-    cluster.run_json("b", &["domain", "add", "s.example"])?;
+    cluster.run_json("b", &["domain", "create", "s.example"])?;
     // The command has nothing to do, and must not disturb the members.
     cluster.run_json("a", &UPGRADE_STORE)?;
     assert_level(&cluster, PREVIOUS)?;

@@ -57,7 +57,7 @@ fn backlog_is_sent_after_a_takeover() -> Result {
     cluster.wait_until_stable(&MEMBERS)?;
     let accounts: BTreeSet<_> = (0..ACCOUNTS).map(|number| format!("u{number}@{}", server::DOMAIN)).collect();
     for account in &accounts {
-        cluster.run_json("a", &["user", "add", account, "--password", "pencil-8f3a1c"])?;
+        cluster.run_json("a", &["user", "create", account, "--password", "pencil-8f3a1c"])?;
     }
     cluster.wait_until("all events wait", |cluster| Ok(backlog(cluster)? >= Some(ACCOUNTS as u64)))?;
 

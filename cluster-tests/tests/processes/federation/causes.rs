@@ -34,7 +34,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
             result => return Err(format!("{domain}: {result:?} instead of {cause}")),
         }
     }
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     juliet.try_send("<presence/>")?;
     message(&mut juliet, "romeo@nowhere.test", "hello")?;

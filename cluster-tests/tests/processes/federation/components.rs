@@ -42,7 +42,7 @@ fn component() -> Result<ChildProcess> {
 fn scenario(testbed: &FederationTestbed) -> Result {
     let stentor = testbed.stentor(DomainProof::Certificate)?;
     for user in ["juliet@our.test", "nurse@our.test"] {
-        testbed.command(&["user", "add", "--password-stdin", user], "secret\n")?;
+        testbed.command(&["user", "create", "--password-stdin", user], "secret\n")?;
     }
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     let mut nurse = testbed.log_in(OURS, "nurse")?;

@@ -81,7 +81,7 @@ fn bridge(testbed: &FederationTestbed) -> Result<ChildProcess> {
 fn scenario(testbed: &FederationTestbed) -> Result {
     let _irc = irc(testbed)?;
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     juliet.try_send("<presence/>")?;
     let mut irc_client = IrcClient::join("#test")?;

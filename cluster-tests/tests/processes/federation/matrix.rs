@@ -137,7 +137,7 @@ fn scenario(testbed: &FederationTestbed) -> Result {
 
 fn talk(testbed: &FederationTestbed) -> Result {
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let _bridge = bridge(testbed)?;
     let _synapse = synapse(testbed)?;
     socket(SYNAPSE.0, SYNAPSE.1)?;

@@ -138,7 +138,7 @@ fn scenario(
     proved: &str,
 ) -> Result {
     let mut stentor = testbed.stentor(proof)?;
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut other = first.start(testbed, proof)?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     let mut romeo = testbed.log_in(THEIRS, "romeo")?;

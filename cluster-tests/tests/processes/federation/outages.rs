@@ -14,7 +14,7 @@ fn one_refused_message_and_an_outage_do_no_harm() -> Result {
 
 fn scenario(testbed: &FederationTestbed) -> Result {
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     let mut is_first = true;
     for peer in [PeerServer::Prosody { is_managed: true }, PeerServer::ProsodyBidi { is_managed: false }] {

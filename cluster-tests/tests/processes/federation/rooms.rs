@@ -13,7 +13,7 @@ fn rooms_survive_the_crash_of_one_server() -> Result {
 
 fn run_scenario(testbed: &FederationTestbed) -> Result {
     let _stentor = testbed.stentor(DomainProof::Certificate)?;
-    testbed.command(&["user", "add", "--password-stdin", "juliet@our.test"], "secret\n")?;
+    testbed.command(&["user", "create", "--password-stdin", "juliet@our.test"], "secret\n")?;
     let prosody = PeerServer::Prosody { is_managed: true }.start(testbed, DomainProof::Certificate)?;
     let mut juliet = testbed.log_in(OURS, "juliet")?;
     let mut romeo = testbed.log_in(THEIRS, "romeo")?;

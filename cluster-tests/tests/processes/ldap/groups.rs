@@ -169,7 +169,7 @@ fn room_follows_the_entry_not_its_name() {
     }
     assert_eq!(sync(&server)["groups_changed"]["count"], 0);
 
-    run_command(&server, "room destroy sales@rooms.DOMAIN").unwrap();
+    run_command(&server, "room delete sales@rooms.DOMAIN").unwrap();
     expect_room(&server, "sales", "juliet");
 
     // An entry that was outside the search base for a round gets its room back.

@@ -149,8 +149,8 @@ fn reused_name_opens_no_old_account() {
 
     // Juliet is the same person with a new entry. Romeo is another one, and gets a new account.
     run_command(&server, "ldap relink juliet@DOMAIN").unwrap();
-    run_command(&server, "user remove romeo@DOMAIN").unwrap();
-    run_command(&server, "user add romeo@DOMAIN --no-password").unwrap();
+    run_command(&server, "user delete romeo@DOMAIN").unwrap();
+    run_command(&server, "user create romeo@DOMAIN --no-password").unwrap();
     let report = sync(&server);
     assert_eq!((names(&report, "linked"), names(&report, "problems")), (vec!["romeo".to_owned()], vec![]));
 
@@ -176,17 +176,17 @@ fn stored_domains_share_a_directory() {
     let server =
         StandaloneServer::with_host(&format!("[[profile]]\n{}", settings.replace("[host.", "[profile.")))
             .unwrap();
-    run_command(&server, "domain add s.example t.example").unwrap();
+    run_command(&server, "domain create s.example t.example").unwrap();
     for (domain, account) in [("s.example", "jc@s.example"), ("t.example", "rm@t.example")] {
         let status = || run_command(&server, &format!("ldap status {domain}"));
         eventually(status, |report| report.as_ref().is_ok_and(|report| report["error"].is_null())).unwrap();
-        let accounts = run_command(&server, &format!("user list --host {domain}")).unwrap();
+        let accounts = run_command(&server, &format!("user list --domain {domain}")).unwrap();
         assert_eq!(Vec::from_iter(accounts.as_array().unwrap().iter().map(|user| &user["jid"])), [account]);
     }
     assert_fails(run_command(&server, "ldap sync DOMAIN"), "has no directory");
 
     // A later domain with this name does not see the report of the removed one.
-    run_command(&server, "domain remove s.example --wait").unwrap();
+    run_command(&server, "domain delete s.example --wait").unwrap();
     let backup = slapd.file("backup");
     server.run_command(&["backup", backup.to_str().unwrap()]).unwrap();
     let backup = std::fs::read_to_string(backup).unwrap();

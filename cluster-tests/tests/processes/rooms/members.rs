@@ -99,7 +99,7 @@ fn room_at(cluster: &TestCluster, member: &str) -> Result<String> {
         let location = cluster.run_json("a", &["cluster", "locate", &room])?;
         if location.get("member").and_then(Value::as_str) == Some(member) {
             cluster.run_json("a", &["room", "create", &room, "--owner", &format!("operator@{DOMAIN}")])?;
-            cluster.run_json("a", &["room", "config", &room, "maxhistoryfetch=200"])?;
+            cluster.run_json("a", &["room", "change", &room, "maxhistoryfetch=200"])?;
             return Ok(room);
         }
     }

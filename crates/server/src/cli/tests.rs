@@ -80,7 +80,7 @@ fn parsing_only_mentioned_commands_gives_the_same_result() {
         "help user",
         "usr list",
         "--config room user list --json",
-        "client list juliet@example.org",
+        "device list juliet@example.org",
         "backup user",
         "cluster",
         "script help",
@@ -111,19 +111,19 @@ fn command_line_is_parsed_and_validated() {
         }
     };
     check("serve", None);
-    check("user list --host example.org", None);
-    check("group list example.org", None);
-    check("client list juliet@example.org", None);
-    check("invite --domain example.org", None);
-    check("user remove juliet@example.org --yes", None);
-    check("user add juliet@example.org --password-stdin", None);
+    check("user list --domain example.org", None);
+    check("group list --domain example.org", None);
+    check("device list juliet@example.org", None);
+    check("invitation create --domain example.org", None);
+    check("user delete juliet@example.org --yes", None);
+    check("user create juliet@example.org --password-stdin", None);
     check("user list --json --config x.toml", None);
     check("session kick juliet@example.org/balcony --reason bye", None);
     check("init example.org bücher.example --folder x", None);
-    check("user add example.org", Some("write an account as name@domain"));
-    check("user add juliet@example.org/balcony", Some("without a resource"));
-    check("user add juliet@", Some("the domainpart is empty"));
-    check("user add a@b --password x --password-stdin", Some("cannot be used with"));
+    check("user create example.org", Some("write an account as name@domain"));
+    check("user create juliet@example.org/balcony", Some("without a resource"));
+    check("user create juliet@", Some("the domainpart is empty"));
+    check("user create a@b --password x --password-stdin", Some("cannot be used with"));
     check("cluster init x --member a --member b", None);
     check("cluster certificate a --authority x", None);
     check("cluster key --file x", None);
@@ -160,11 +160,11 @@ fn usage_error_is_reported_like_other_failures() {
     check("", "no command was given; --help lists the commands");
     check("user", "no command was given; --help lists the commands");
     check(
-        "user ad",
-        "unrecognized subcommand 'ad'\ntip: a similar subcommand exists: 'add'\n\
+        "user onbord",
+        "unrecognized subcommand 'onbord'\ntip: a similar subcommand exists: 'onboard'\n\
          Usage: stentor user [OPTIONS] <COMMAND>",
     );
-    check("user add example.org", "invalid value 'example.org' for '<JID>': write an account as name@domain");
+    check("user create example.org", "invalid value 'example.org' for '<JID>': write an account as name@domain");
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn user_manages_only_own_account() {
     let console = ConsoleFixture::with(ON);
     let server = &console.server;
     server.ensure_account("romeo@example.org");
-    assert_succeeds(server, &format!("admin grant {JULIET} --role administer"));
+    assert_succeeds(server, &format!("admin add {JULIET} --role administer"));
     assert!(AccountBrowser::log_in(&console, "juliet", "wrong").is_none());
     let [juliet, other] =
         ["juliet", JULIET].map(|login_name| AccountBrowser::log_in(&console, login_name, PASSWORD).unwrap());
@@ -172,7 +172,7 @@ fn login_ends_when_account_loses_access() {
     for (end, again) in [
         (format!("user disable {jid}"), format!("user enable {jid}")),
         (format!("user ban {jid}"), format!("user unban {jid}")),
-        (format!("user remove {jid}"), format!("user add {jid} --password {PASSWORD}")),
+        (format!("user delete {jid}"), format!("user create {jid} --password {PASSWORD}")),
     ] {
         let nurse = AccountBrowser::log_in(&console, jid, PASSWORD).unwrap();
         assert_succeeds(server, &end);

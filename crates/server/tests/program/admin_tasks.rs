@@ -59,7 +59,7 @@ fn spammer_is_reported_traced_and_banned() {
     let mut juliet = online(&server, "juliet");
     server.ensure_account("away@example.net");
     let file = upload(&server, &mut spammer);
-    run_json(&server, "invite spam@example.org");
+    run_json(&server, "invitation create spam@example.org");
     spammer.send(&format!("<presence to='{ROOM}/s'><x xmlns='http://jabber.org/protocol/muc'/></presence>"));
     spammer.read_until("<subject");
     for to in [ROOM, "away@example.net", "juliet@example.org"] {
@@ -101,7 +101,7 @@ fn spammer_is_reported_traced_and_banned() {
     let counts =
         ["accounts", "waiting", "archived", "room_messages", "files", "invitations", "reports", "owned"];
     let bans = |more: &str| numbers(&run_json(&server, &format!("user ban spam@example.org {more}")), counts);
-    assert_eq!(bans("--dry-run --host example.net"), [1, 1, 0, 0, 1, 1, 0, 0]);
+    assert_eq!(bans("--dry-run --domain example.net"), [1, 1, 0, 0, 1, 1, 0, 0]);
     assert_eq!(bans("--dry-run --since 2999-01-01"), [0, 0, 0, 0, 0, 1, 1, 1]);
     assert_eq!(bans("--dry-run"), [2, 1, 1, 1, 1, 1, 1, 1]);
     assert!(is_served(&server, &file));
@@ -127,22 +127,22 @@ fn defaults_and_bans_survive_a_crash() {
     server.ensure_account("juliet@example.org");
     assert_output(
         &server,
-        "room set-defaults colour=red",
+        "room change-defaults colour=red",
         1,
         "colour is not a default setting for new rooms",
     );
-    run_json(&server, "room set-defaults membersonly=true publicroom=0");
+    run_json(&server, "room change-defaults membersonly=true publicroom=0");
     run_json(&server, "user ban bot@far.example");
-    run_json(&server, "user ban other@far.example --host example.net");
+    run_json(&server, "user ban other@far.example --domain example.net");
     let server = server.kill_and_restart();
     assert_eq!(run_json(&server, "room defaults")["changed"], json!(["membersonly", "publicroom"]));
     for (room, expected) in [(ROOM, "1"), ("den@rooms.example.net", "0")] {
         run_json(&server, &format!("room create {room} --owner juliet@example.org"));
         assert_eq!(run_json(&server, &format!("room show {room}"))["settings"]["membersonly"], expected);
     }
-    assert_eq!(run_json(&server, "room set-defaults --reset")["changed"], json!([]));
+    assert_eq!(run_json(&server, "room change-defaults --reset")["changed"], json!([]));
     assert_output(&server, "user unban other@far.example", 1, "has no ban for the whole server");
-    run_json(&server, "user unban other@far.example --host example.net");
+    run_json(&server, "user unban other@far.example --domain example.net");
     assert_eq!(run_json(&server, "user banned"), json!([{ "jid": "bot@far.example", "host": null }]));
     stop(server);
 }
@@ -158,7 +158,7 @@ fn bulk_created_accounts_receive_announcement() {
         format!("\u{feff}Staff;\r\n\r\nUser name;PASSWORD\r\n{bad}juliet@example.org;other\r\n{rows}");
     std::fs::write(server.folder().join("staff.csv"), table).unwrap();
     let bulk = |more: &str, sums: &str| {
-        assert_output(&server, &format!("user bulk staff.csv --host example.net{more}"), 1, sums)
+        assert_output(&server, &format!("user bulk staff.csv --domain example.net{more}"), 1, sums)
     };
     let text = bulk(" --dry-run", "dry run: to create: 105; exist already: 1; bad rows: 5");
     let named = [
@@ -177,7 +177,7 @@ fn bulk_created_accounts_receive_announcement() {
     assert_eq!(announces("teatime --online"), [1, 0]);
     juliet.read_until("<body>teatime</body>");
     assert_eq!(announces("teatime"), [105, 1]);
-    assert_eq!(announces("teatime --key again --host example.org"), [1, 0]);
+    assert_eq!(announces("teatime --key again --domain example.org"), [1, 0]);
     assert_output(&server, "announce \u{1b}", 1, "without control characters");
     assert_eq!(received_at_login(&server, "u104@example.net", "teatime</body>").matches("<body>").count(), 1);
     assert_eq!(numbers(&run_json(&server, "space accounts"), ["owners", "count"]), [106, 107]);
@@ -189,8 +189,8 @@ fn bulk_created_accounts_receive_announcement() {
 fn invitations_are_revoked_and_files_deleted() {
     let server = start();
     let mut juliet = online(&server, "juliet");
-    let made = ["--name romeo", "--host example.net", "juliet@example.org", "juliet@example.org"]
-        .map(|more| run_json(&server, &format!("invite {more}")));
+    let made = ["--name romeo", "--domain example.net", "juliet@example.org", "juliet@example.org"]
+        .map(|more| run_json(&server, &format!("invitation create {more}")));
     let list = || run_json(&server, "invitation list").as_array().unwrap().clone();
     assert_eq!(
         list().iter().map(|invitation| invitation["host"].as_str().unwrap()).collect::<Vec<_>>()[..2],
@@ -198,12 +198,12 @@ fn invitations_are_revoked_and_files_deleted() {
     );
     let reserved = list().into_iter().find(|invitation| invitation["name"] == "romeo").unwrap();
     for named in [&reserved["id"], &made[1]["url"], &made[2]["uri"]] {
-        let revoke = format!("invitation revoke {}", named.as_str().unwrap());
+        let revoke = format!("invitation delete {}", named.as_str().unwrap());
         assert_output(&server, &revoke, 0, "revoked invitations: 1");
         assert_output(&server, &revoke, 1, "there is no invitation");
     }
     assert_eq!(run_json(&server, "invitation list --contact juliet@example.org"), json!(list()));
-    assert_output(&server, "invitation revoke --contact juliet@example.org", 0, "revoked invitations: 1");
+    assert_output(&server, "invitation delete --contact juliet@example.org", 0, "revoked invitations: 1");
     assert_eq!(run_json(&server, "invitation list --contact juliet@example.org"), json!([]));
 
     let files = [(); 2].map(|()| upload(&server, &mut juliet));

@@ -114,11 +114,11 @@ fn role_and_token_end_with_their_domain_however_its_name_is_served_again() {
         assert_eq!(server.run_json(&["admin", "list"]), json!([]), "{when}");
         assert!(!server.run_json(&["token", "list"]).to_string().contains(CLUB), "{when}");
     };
-    assert_succeeds(server, &format!("domain remove {CLUB} --wait"));
+    assert_succeeds(server, &format!("domain delete {CLUB} --wait"));
     assert_ended("removed");
     domains::add(server, CLUB, "");
     assert_ended("stored again");
-    assert_succeeds(server, &format!("domain remove {CLUB} --wait"));
+    assert_succeeds(server, &format!("domain delete {CLUB} --wait"));
     let host = format!("\n[[host]]\ndomain = '{CLUB}'\ncertificate = '{CLUB}.crt'\nkey = '{CLUB}.key'\n");
     domains::change_file(server, |text| text + &host);
     assert_succeeds(server, "reload");

@@ -10,16 +10,16 @@ fn each_command_has_a_line_without_secrets() {
     let folder = initialised();
     let mut server = ServerProcess::start(folder.path());
     for (arguments, command, account) in [
-        (&["user", "add", JULIET, "--password", "hunter2"][..], "user add", Some(JULIET)),
+        (&["user", "create", JULIET, "--password", "hunter2"][..], "user add", Some(JULIET)),
         (&["user", "passwd", JULIET, "--password", "hunter2"], "user passwd", Some(JULIET)),
-        (&["invite", JULIET], "invite", Some(JULIET)),
+        (&["invitation", "create", JULIET], "invite", Some(JULIET)),
         (&["archive", "export", JULIET], "archive export", Some(JULIET)),
         (&["room", "create", ROOM, "--owner", JULIET], "room create", Some(JULIET)),
-        (&["room", "config", ROOM, "roomsecret=hunter2"], "room config", None),
+        (&["room", "change", ROOM, "roomsecret=hunter2"], "room config", None),
         (&["room", "affiliate", ROOM, "spam.example", "outcast"], "room affiliate", Some("spam.example")),
         (&["backup", "kept"], "backup", None),
         (&["user", "disable", JULIET], "user disable", Some(JULIET)),
-        (&["user", "remove", JULIET], "user remove", Some(JULIET)),
+        (&["user", "delete", JULIET], "user remove", Some(JULIET)),
     ] {
         assert!(run(folder.path(), &["user", "list"]).status.success(), "it has no line");
         let output = run(folder.path(), arguments);

@@ -20,7 +20,7 @@ fn serve(folder: &Path, settings: &[(&str, &str)]) -> (ServerProcess, SocketAddr
     let port = server.wait_for("listening")["address"].as_str().unwrap().parse().unwrap();
     server.wait_for("ready");
     for account in ["bot@example.org", "juliet@example.org"] {
-        assert!(run(folder, &["user", "add", account, "--password", "secret"]).status.success());
+        assert!(run(folder, &["user", "create", account, "--password", "secret"]).status.success());
     }
     (server, port)
 }

@@ -200,7 +200,7 @@ fn grants_and_revocations_hold_after_the_clock_is_set_back() {
         let authorization = format!("Authorization: Bearer {token}\r\n");
         exchange(console.address, "POST /api/v1/whoami", &authorization, "").status == 200
     };
-    console.run("domain add verona.example", "");
+    console.run("domain create verona.example", "");
     server.ensure_account(romeo);
     console.run(&format!("user delete {romeo}"), "");
 
@@ -226,7 +226,7 @@ fn grants_and_revocations_hold_after_the_clock_is_set_back() {
 
     assert!(accepts(&early_token));
     console.run("domain delete verona.example", "");
-    wait_for("the name is free", || server.command(&["domain", "add", "verona.example"]).status.success());
+    wait_for("the name is free", || server.command(&["domain", "create", "verona.example"]).status.success());
     assert!(!accepts(&early_token));
     stop(console.server);
 }

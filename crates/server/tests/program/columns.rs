@@ -17,7 +17,7 @@ fn list_shows_which_accounts_are_disabled() {
     let folder = folder.path();
     let _server = ServerProcess::start(folder);
     for jid in ["a@example.org", "b@example.org"] {
-        printed(folder, &["user", "add", jid, "--password", "secret"]);
+        printed(folder, &["user", "create", jid, "--password", "secret"]);
     }
     printed(folder, &["user", "disable", "b@example.org"]);
     let expected = "ACCOUNT        SESSIONS  STATE     LAST SEEN\n\

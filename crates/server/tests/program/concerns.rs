@@ -35,7 +35,7 @@ fn status_reload_and_overview_report_the_same_concerns() {
         format!("\n[[webhook]]\nname = 'backend'\nurl = '{}'\nsecret_file = 'secret'\n", service.url);
     let more = webhook + "[control]\ndrain_seconds = 11\n";
     crate::providers::configure(&server, &format!("provider = 'http'\nhttp.url = '{}'", service.url), &more);
-    assert_succeeds(&server, "domain add bare.example");
+    assert_succeeds(&server, "domain create bare.example");
     server.ensure_account(JULIET);
     let check =
         || server.command_with(&["check", "login", "boss@example.net", "--password-stdin"], b"a password");

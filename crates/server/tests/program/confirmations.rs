@@ -33,7 +33,6 @@ fn deletion_asks_in_the_foreground_of_a_terminal() {
     for (line, reply, asks, is_deleted) in [
         ("exec stentor user delete JID", "\n", true, false),
         ("exec stentor user delete JID", "y\n", true, true),
-        ("exec stentor user remove JID", "\n", true, false),
         // The child of another program, as under sudo.
         ("stentor user delete JID; true", "n\n", true, false),
         ("echo JID | xargs stentor user delete-many", "n\n", true, false),

@@ -149,7 +149,7 @@ fn login_ends_with_its_token_or_role() {
 
     let token = console.run("token create test", "token");
     let login = console.log_in("/console/login", &format!("token={token}")).expect("a login");
-    console.run(&format!("token revoke {}", token.split('_').nth(1).unwrap()), "");
+    console.run(&format!("token delete {}", token.split('_').nth(1).unwrap()), "");
     assert!(
         !console.is_logged_in(&login)
             && console.log_in("/console/login", &format!("token={token}")).is_none()
@@ -159,9 +159,9 @@ fn login_ends_with_its_token_or_role() {
         console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
     };
     assert!(by_password(PASSWORD).is_none(), "she has no role");
-    for end in ["admin revoke", "user disable", "user passwd --password-stdin"] {
+    for end in ["admin remove", "user disable", "user passwd --password-stdin"] {
         console.run(&format!("user enable {JULIET}"), "");
-        console.run(&format!("admin grant {JULIET} --role read"), "");
+        console.run(&format!("admin add {JULIET} --role read"), "");
         assert!(by_password("wrong").is_none());
         let login = by_password(PASSWORD).expect("a login");
         let words: Vec<_> = end.split(' ').chain([JULIET]).collect();
@@ -174,7 +174,7 @@ fn login_ends_with_its_token_or_role() {
 #[test]
 fn second_factor_guards_the_login_until_the_shell_removes_it() {
     let console = ConsoleFixture::start();
-    let grant = || console.run(&format!("admin grant {JULIET} --role administer"), "");
+    let grant = || console.run(&format!("admin add {JULIET} --role administer"), "");
     grant();
     let log_in = |code: &str| {
         console
@@ -223,7 +223,7 @@ fn second_factor_guards_the_login_until_the_shell_removes_it() {
         "it could make a token"
     );
     client.reset();
-    console.run(&format!("user remove {JULIET}"), "");
+    console.run(&format!("user delete {JULIET}"), "");
     console.server.ensure_account(JULIET);
     grant();
     assert!(log_in("").is_some(), "another person does not inherit it");
@@ -236,7 +236,7 @@ fn provider_checks_logins_to_the_console() {
     let service = MockService::start();
     let login = format!("provider = 'http'\nhttp.url = '{}'\ntimeout_seconds = 120", service.url);
     console.server.ensure_account("boss@example.net");
-    console.run("admin grant boss@example.net --role read", "");
+    console.run("admin add boss@example.net --role read", "");
     providers::configure(&console.server, &login, "");
     let by_password = |password: &str| {
         console.log_in("/console/login", &format!("address=boss@example.net&password={password}"))
@@ -366,7 +366,7 @@ fn wrong_passwords_count_against_the_forwarded_address() {
         ]);
         server.ensure_account(JULIET);
         let console = ConsoleFixture::from_server(server);
-        console.run(&format!("admin grant {JULIET} --role read"), "");
+        console.run(&format!("admin add {JULIET} --role read"), "");
         let status = |from: &str, password: &str| {
             let headers = format!("X-Forwarded-For: {from}\r\n");
             let form = format!("address={JULIET}&password={password}");
@@ -395,7 +395,7 @@ fn token_outlasts_the_link_that_created_it() {
 #[test]
 fn form_fails_if_the_password_changes_before_it_has_arrived() {
     let console = ConsoleFixture::start();
-    console.run(&format!("admin grant {JULIET} --role administer"), "");
+    console.run(&format!("admin add {JULIET} --role administer"), "");
     let credentials = format!("address={JULIET}&password={}", encoded(PASSWORD));
     let login = console.log_in("/console/login", &credentials).expect("a login");
     let form = format!("_proof={}&jid={JULIET}", login.csrf_token);

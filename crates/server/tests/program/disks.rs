@@ -65,7 +65,7 @@ fn check_reports_damage_and_backup_saves_the_rest() {
     };
     let server = ServerProcess::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
-        assert_eq!(run_command(&["user", "add", account, "--password", "secret"]).0, Some(0));
+        assert_eq!(run_command(&["user", "create", account, "--password", "secret"]).0, Some(0));
     }
     assert_eq!(run_command(&["store", "check"]).0, Some(0));
     run_command(&["stop"]);
@@ -109,7 +109,7 @@ fn missing_metadata_is_rebuilt_logged_and_reported() {
     let folder = initialised();
     let folder = folder.path();
     let server = ServerProcess::start(folder);
-    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "secret"]).status.success());
+    assert!(run(folder, &["user", "create", "juliet@example.org", "--password", "secret"]).status.success());
     drop(server);
     fs::remove_file(folder.join("data/store/rows/keyspaces/1/current")).unwrap();
 
@@ -140,7 +140,7 @@ fn check_reports_a_zeroed_end_of_the_journal_after_a_clean_stop() {
     let folder = initialised();
     let folder = folder.path();
     let server = ServerProcess::start(folder);
-    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "secret"]).status.success());
+    assert!(run(folder, &["user", "create", "juliet@example.org", "--password", "secret"]).status.success());
     assert!(run(folder, &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
 

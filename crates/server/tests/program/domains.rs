@@ -55,7 +55,7 @@ pub(crate) fn assert_fails(server: &CheckedServer, command: &str, expected: &str
 /// Adds a domain with a certificate of its own.
 pub(crate) fn add(server: &CheckedServer, domain: &str, options: &str) {
     write_certificate(server.folder(), domain);
-    assert_eq!(assert_succeeds(server, format!("domain add {domain} {options}").trim_end()), "");
+    assert_eq!(assert_succeeds(server, format!("domain create {domain} {options}").trim_end()), "");
 }
 
 /// The entry of a domain in the list, or null.
@@ -164,7 +164,7 @@ fn further_pubsub_service_is_reserved_exported_erased_and_imported() {
     change_file(&server, |text| text + PROFILE + "pubsub_domain = ['pubsub.{domain}', 'spaces.{domain}']\n");
     let server = server.kill_and_restart();
     add(&server, "a.example", "");
-    assert_fails(&server, "domain add spaces.a.example", "spaces.a.example belongs to a.example");
+    assert_fails(&server, "domain create spaces.a.example", "spaces.a.example belongs to a.example");
     let mut anna = online(&server, "anna@a.example");
     assert!(send_iq(&mut anna, "get", "a.example", ITEMS).contains("spaces.a.example"));
     // The second service has the name that sorts first.
@@ -176,7 +176,7 @@ fn further_pubsub_service_is_reserved_exported_erased_and_imported() {
     let export = server.folder().join("export");
     assert_succeeds(&server, &format!("export a.example --folder {}", export.display()));
 
-    assert_succeeds(&server, "domain remove a.example --wait");
+    assert_succeeds(&server, "domain delete a.example --wait");
     wait_for("only the ends of logs are left", || {
         rows_of(&server, "a.example").iter().all(|kind| kind == "tail")
     });
@@ -198,24 +198,24 @@ fn invalid_commands_change_nothing() {
     add(&server, "a.example", "");
     let before = server.run_json(&["domain", "list"]);
     for (command, expected) in [
-        ("domain add b.example a.example", "a.example is already a domain of this server"),
-        ("domain add b.example b.example", "b.example is listed twice"),
-        ("domain add example.org", "example.org is already a domain of this server"),
-        ("domain add rooms.a.example", "rooms.a.example belongs to a.example"),
-        ("domain add upload.example.org", "upload.example.org belongs to example.org"),
-        ("domain add 127.0.0.1", "rooms.127.0.0.1 is not a valid domain"),
-        ("domain add b@b.example", "a domain must not contain @"),
-        ("domain add b.example --profile gold", "no [[profile]] with the name gold"),
-        ("domain add b.example --tenant A/B", "a tenant name must consist of"),
+        ("domain create b.example a.example", "a.example is already a domain of this server"),
+        ("domain create b.example b.example", "b.example is listed twice"),
+        ("domain create example.org", "example.org is already a domain of this server"),
+        ("domain create rooms.a.example", "rooms.a.example belongs to a.example"),
+        ("domain create upload.example.org", "upload.example.org belongs to example.org"),
+        ("domain create 127.0.0.1", "rooms.127.0.0.1 is not a valid domain"),
+        ("domain create b@b.example", "a domain must not contain @"),
+        ("domain create b.example --profile gold", "no [[profile]] with the name gold"),
+        ("domain create b.example --tenant A/B", "a tenant name must consist of"),
         ("domain close example.org", "is a [[host]] in the configuration"),
-        ("domain remove example.org", "is a [[host]] in the configuration"),
-        ("domain remove b.example", "there is no domain b.example"),
+        ("domain delete example.org", "is a [[host]] in the configuration"),
+        ("domain delete b.example", "there is no domain b.example"),
         ("domain open rooms.a.example", "there is no domain rooms.a.example"),
     ] {
         assert_fails(&server, command, expected);
     }
     assert_eq!(server.run_json(&["domain", "list"]), before);
-    let warning = assert_succeeds(&server, "domain add b.example");
+    let warning = assert_succeeds(&server, "domain create b.example");
     assert!(
         warning.contains("certificate of b.example") && warning.contains("b.example.crt cannot be read"),
         "{warning}"
@@ -243,8 +243,8 @@ fn closed_domain_refuses_and_keeps_its_data() {
     send_chat(&mut juliet, "away@a.example", "meanwhile");
     assert!(juliet.read_until("This domain is closed.").contains("id='meanwhile'"));
     assert!(enter_room(&mut juliet, "hall@rooms.a.example").contains("<recipient-unavailable"));
-    assert_fails(&server, "user add new@a.example --password secret-word", "a.example is not open");
-    assert_fails(&server, "announce meanwhile --host a.example", "a.example is not open");
+    assert_fails(&server, "user create new@a.example --password secret-word", "a.example is not open");
+    assert_fails(&server, "announce meanwhile --domain a.example", "a.example is not open");
     assert_succeeds(&server, "announce meanwhile");
     drop(juliet);
 
@@ -286,7 +286,7 @@ fn removal_erases_all_and_bounces_offline_messages() {
     drop(bert);
     wait_for("he is away", || server.sessions() == 1);
 
-    assert_succeeds(&server, "domain remove a.example --wait");
+    assert_succeeds(&server, "domain delete a.example --wait");
     assert!(anna.read_to_end().contains("<host-gone"));
     assert_eq!(entry(&server, "a.example"), Value::Null);
     let mut bert = TestClient::bound(&server, address("domains"), "bert@b.example/other");
@@ -302,8 +302,8 @@ fn removal_erases_all_and_bounces_offline_messages() {
     });
 
     add(&server, "a.example", "");
-    assert_eq!(server.run_json(&["user", "list", "--host", "a.example"]), json!([]));
-    assert_eq!(server.run_json(&["group", "list", "a.example"]), json!([]));
+    assert_eq!(server.run_json(&["user", "list", "--domain", "a.example"]), json!([]));
+    assert_eq!(server.run_json(&["group", "list", "--domain", "a.example"]), json!([]));
     let mut next = online(&server, "anna@a.example");
     assert!(!send_iq(&mut next, "get", "pubsub.a.example", ITEMS).contains("<item "));
     assert!(create_node(&mut next, "pubsub.a.example", "Node 1").contains("type='result'"));
@@ -333,8 +333,8 @@ fn removal_waits_for_outboxes_and_survives_a_crash() {
     anna.send("<r xmlns='urn:xmpp:sm:3'/>");
     anna.read_until("h='1'");
 
-    assert_succeeds(&server, "domain remove a.example");
-    let accounts = |server: &CheckedServer| server.run_json(&["user", "list", "--host", "a.example"]);
+    assert_succeeds(&server, "domain delete a.example");
+    let accounts = |server: &CheckedServer| server.run_json(&["user", "list", "--domain", "a.example"]);
     wait_for("the other account is erased", || accounts(&server).as_array().unwrap().len() == 1);
     drop(anna);
     let server = server.kill_and_restart();
@@ -343,7 +343,7 @@ fn removal_waits_for_outboxes_and_survives_a_crash() {
     wait_for("it is sent again", || {
         server.run_json(&["s2s", "show", "far.example"])["links"][0]["waiting"] == 1
     });
-    assert_fails(&server, "domain add a.example", "a.example is still being removed");
+    assert_fails(&server, "domain create a.example", "a.example is still being removed");
     assert_fails(&server, "domain open a.example", "a.example is being removed");
 
     // Now the message is refused, and nothing holds the removal up.
@@ -418,7 +418,7 @@ fn reload_adds_and_drops_hosts() {
         text + "[[profile]]\nname = 'gold'\ncertificate = 'example.net.crt'\nkey = 'example.net.key'\n"
     });
     assert_succeeds(&server, "reload");
-    assert_succeeds(&server, "domain add h.example --profile gold");
+    assert_succeeds(&server, "domain create h.example --profile gold");
     assert!(is_certificate_served(
         &server,
         TestClient::online(&server, address("domains"), "hans@h.example/a"),
@@ -455,7 +455,7 @@ pub(crate) fn costs(server: &CheckedServer, account: &str) -> [f64; 4] {
     assert!(reload[1] - login[1] <= 2.0, "a reload stores two write sets: {login:?}, then {reload:?}");
     drop(client);
     let error = server.command(&["user", "show", "nobody@nowhere.example"]).stderr.len()
-        + server.command(&["user", "list", "--host", "nowhere.example"]).stderr.len();
+        + server.command(&["user", "list", "--domain", "nowhere.example"]).stderr.len();
     [login[0] - start[0], login[1] - start[1], reload[0] - login[0], error as f64]
 }
 
@@ -467,13 +467,13 @@ fn ten_thousand_domains_add_no_login_cost() {
         "[[profile]]\nname = 'many'\ncertificate = '*.many.example.crt'\nkey = '*.many.example.key'\n";
     change_file(&server, |text| text + wildcard);
     assert_succeeds(&server, "reload");
-    assert_succeeds(&server, "domain add d0.many.example --profile many");
+    assert_succeeds(&server, "domain create d0.many.example --profile many");
     server.ensure_account("one@d0.many.example");
     let server = server.kill_and_restart();
     let with_one = costs(&server, "one@d0.many.example");
 
     let domains: Vec<_> = (1..10_000).map(|number| format!("d{number}.many.example")).collect();
-    assert_eq!(assert_succeeds(&server, &format!("domain add {} --profile many", domains.join(" "))), "");
+    assert_eq!(assert_succeeds(&server, &format!("domain create {} --profile many", domains.join(" "))), "");
     server.ensure_account("two@d9999.many.example");
     let server = server.kill_and_restart();
     assert_eq!(costs(&server, "two@d9999.many.example"), with_one);

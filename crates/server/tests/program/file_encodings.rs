@@ -9,7 +9,7 @@ use stentor_testkit::program::{ServerProcess, initialised, run, stentor};
 /// A backup with an account of example.org.
 fn backup(folder: &Path) -> String {
     let server = ServerProcess::start(folder);
-    let added = run(folder, &["user", "add", "romeo@example.org", "--password", "grün"]);
+    let added = run(folder, &["user", "create", "romeo@example.org", "--password", "grün"]);
     assert!(added.status.success());
     assert!(run(folder, &["backup", "kept"]).status.success());
     assert!(run(folder, &["stop"]).status.success());

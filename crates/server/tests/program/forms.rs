@@ -100,7 +100,7 @@ fn form_asks_before_it_saves_to_another_domain_or_room() {
     console.run("welcome change Hello", "");
     for text in ["Hello", "Other", ""] {
         submit("welcome.change", "host=", &format!("host=example.net&text={text}"));
-        assert_eq!(console.run("welcome show --host example.net", "text"), text);
+        assert_eq!(console.run("welcome show --domain example.net", "text"), text);
     }
     assert_eq!(console.run("welcome show", "text"), "Hello");
 

@@ -78,10 +78,10 @@ fn connected_clients_follow_the_commands() {
         "is_restricted": false, "has_everybody": false
     });
     assert_eq!(run_json(&server, "group list"), json!([listed]));
-    assert_eq!(run_json(&server, "group list example.net"), json!([]));
+    assert_eq!(run_json(&server, "group list --domain example.net"), json!([]));
 
     // The room has no owner, and an operator can change it all the same.
-    run_json(&server, &format!("room config {ROOM} roomdesc=Ours"));
+    run_json(&server, &format!("room change {ROOM} roomdesc=Ours"));
     run_json(&server, &format!("room affiliate {ROOM} {BERT} admin"));
     run_json(&server, &format!("group remove {SALES} {BERT}"));
     bert.read_until("code='321'");
@@ -114,7 +114,7 @@ fn invalid_commands_are_refused_and_change_nothing() {
         (&format!("group remove {SALES} anna@example.net"), "anna@example.net is not in"),
         (&format!("group change {SALES} --room"), "the room sales@rooms.example.org already exists"),
         (&format!("group change {SALES}"), "nothing to change"),
-        ("invite --group new@example.org", "there is no group"),
+        ("invitation create --group new@example.org", "there is no group"),
     ] {
         assert_rejected(&server, command, expected);
     }
@@ -142,7 +142,7 @@ fn later_group_inherits_no_guest_and_no_room() {
     server.ensure_account(ANNA);
     run_json(&server, &format!("group create {SALES} {ANNA} --room"));
     wait_for_members(&server, SALES);
-    let invitation = run_json(&server, &format!("invite --group {SALES}"));
+    let invitation = run_json(&server, &format!("invitation create --group {SALES}"));
     run_json(&server, &format!("group delete {SALES}"));
     assert_rejected(&server, &format!("group create {SALES} --room"), "does not belong to the group");
     run_json(&server, &format!("group create {SALES} {ANNA}"));
@@ -156,11 +156,11 @@ fn guest_joins_and_removed_account_leaves() {
     let server = CheckedServer::start(&[]);
     server.ensure_account(ANNA);
     run_json(&server, &format!("group create {SALES} {ANNA}"));
-    sign_up(&server, &run_json(&server, &format!("invite --group {SALES}")));
+    sign_up(&server, &run_json(&server, &format!("invitation create --group {SALES}")));
     assert_eq!(wait_for_members(&server, SALES), [ANNA, BERT]);
     assert_eq!(contacts(&server, BERT), 1);
 
-    run_json(&server, &format!("user remove {BERT}"));
+    run_json(&server, &format!("user delete {BERT}"));
     let server = server.kill_and_restart();
     server.ensure_account(BERT);
     wait_for("he has left", || wait_for_members(&server, SALES) == [ANNA]);

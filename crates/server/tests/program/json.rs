@@ -32,7 +32,7 @@ fn failure_is_a_json_object_with_kind() {
     for (arguments, code, kind, expected) in [
         (&[][..], 2, "usage", "no command was given"),
         (&["user", "ad"], 2, "usage", "unrecognized subcommand 'ad'"),
-        (&["user", "add", "example.org"], 2, "usage", "write an account as name@domain"),
+        (&["user", "create", "example.org"], 2, "usage", "write an account as name@domain"),
         (&["--config", "nowhere.toml", "check"], 3, "configuration", nowhere),
         (&["--config", "nowhere.toml", "serve"], 3, "configuration", nowhere),
         (&["status"], 4, "not-running", "no server is running"),
@@ -53,7 +53,7 @@ fn failure_is_a_json_object_with_kind() {
     for (arguments, kind, expected) in [
         (&["serve"][..], "conflict", "a server is already running"),
         (&["restore", "stentor.toml"], "conflict", "the server is running"),
-        (&["user", "add", "juliet@example.org"], "refused", "no password was given"),
+        (&["user", "create", "juliet@example.org"], "refused", "no password was given"),
         (&["user", "show", "juliet@example.org"], "not-found", "there is no account"),
         (&["cluster", "status"], "unavailable", "is not a member of a cluster"),
         (&["backup", "stentor.toml"], "conflict", "the file already exists"),
@@ -85,7 +85,7 @@ fn configuration_errors_are_always_json_objects() {
     );
     std::fs::write(&file, text).expect("written");
     let (code, added) =
-        run_json(folder, &["user", "add", "juliet@example.org", "--password", "a long secret"]);
+        run_json(folder, &["user", "create", "juliet@example.org", "--password", "a long secret"]);
     assert_eq!((code, added.len()), (Some(0), 1));
     assert_ne!(added[0]["warning"], json!(null));
     assert!(run(folder, &["stop"]).status.success());

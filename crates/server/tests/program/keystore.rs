@@ -74,7 +74,7 @@ fn stored_certificate_is_shown_and_restored() {
     change_file(&server, |text| text + "[[host]]\ndomain = 'bare.example'\n");
     assert_succeeds(&server, "reload");
     wait_for("a warning", || server.log().concat().contains("bare.example uses a self-signed certificate"));
-    assert_succeeds(&server, "domain add a.many.example b.many.example");
+    assert_succeeds(&server, "domain create a.many.example b.many.example");
     for name in ["example.org", "bare.example", "*.many.example", "b.many.example"] {
         add(&server, name);
     }
@@ -109,8 +109,8 @@ fn stored_certificate_is_shown_and_restored() {
 
     assert_succeeds(&server, "certificate remove example.org");
     assert!(serves_certificate(&server, "example.org", "example.org"));
-    assert_succeeds(&server, "domain remove b.many.example --wait");
-    assert_succeeds(&server, "domain add b.many.example");
+    assert_succeeds(&server, "domain delete b.many.example --wait");
+    assert_succeeds(&server, "domain create b.many.example");
     assert_eq!(entry(&server, "b.many.example")["source"], "wildcard");
     assert_eq!(values(server.http.unwrap())["stentor_certificates_stored"], 2.0);
     stop(server);
@@ -215,7 +215,7 @@ fn with_ca(server: CheckedServer) -> (CheckedServer, TcpListener) {
 #[test]
 fn ten_thousand_certificates_add_no_login_cost() {
     let server = start();
-    assert_succeeds(&server, "domain add d0.example");
+    assert_succeeds(&server, "domain create d0.example");
     add(&server, "d0.example");
     server.ensure_account("one@d0.example");
     let (server, _authority) = with_ca(server);
@@ -247,7 +247,7 @@ fn ten_thousand_certificates_add_no_login_cost() {
     assert!(serves_certificate(&server, "d0.example", "new/d0.example"));
     assert_eq!(values(server.http.unwrap())["stentor_certificates_stored"], 10_000.0);
 
-    assert_succeeds(&server, "domain add new.example");
+    assert_succeeds(&server, "domain create new.example");
     wait_for("it is ordered", || server.log().concat().contains("ordering a certificate"));
     assert_eq!(entry(&server, "new.example")["order"], "running");
     assert_eq!(server.log().concat().matches("ordering a certificate").count(), 1);
@@ -259,7 +259,7 @@ fn ten_thousand_certificates_add_no_login_cost() {
 fn ca_rate_limit_survives_a_restart() {
     let server = start();
     let (server, listener) = with_ca(server);
-    assert_eq!(assert_succeeds(&server, "domain add a.example b.example"), "");
+    assert_eq!(assert_succeeds(&server, "domain create a.example b.example"), "");
 
     let key =
         PrivateKeyDer::from_pem_slice(&fs::read(server.folder().join("127.0.0.1.key")).unwrap()).unwrap();

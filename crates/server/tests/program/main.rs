@@ -89,9 +89,9 @@ fn server_starts_reloads_and_stops() {
     let folder = folder.path();
     for (arguments, code) in [
         (&["status"][..], 4),
-        (&["user", "add", "juliet@example.org", "--password", "secret"], 4),
+        (&["user", "create", "juliet@example.org", "--password", "secret"], 4),
         (&["--config", "nowhere.toml", "check"], 3),
-        (&["user", "add", "example.org"], 2),
+        (&["user", "create", "example.org"], 2),
         (&["check"], 0),
         (&["version"], 0),
     ] {
@@ -250,7 +250,7 @@ fn variable_names_the_configuration_file() {
     check("stentor.toml", &["check"], 0, "stentor.toml: fine");
     check("nowhere.toml", &["check"], 3, "nowhere.toml: No such file");
     check("nowhere.toml", &["check", "--config", "stentor.toml"], 0, "stentor.toml: fine");
-    check("nowhere.toml", &["user", "add"], 2, "Usage: stentor user add <JID>");
+    check("nowhere.toml", &["user", "create"], 2, "Usage: stentor user create <JID>");
     check("", &["check"], 0, "stentor.toml: fine");
 }
 
@@ -294,7 +294,7 @@ fn ctrl_c_cancels_the_password_prompt() {
     let folder = folder.path();
     let server = ServerProcess::start(folder);
     let program = stentor(folder, &[]).get_program().to_string_lossy().into_owned();
-    let line = format!("{program} user add juliet@example.org; echo ended $?; stty -a");
+    let line = format!("{program} user create juliet@example.org; echo ended $?; stty -a");
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--echo", "always", "--command", &line, "/dev/null"]).current_dir(folder);
     let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
@@ -325,11 +325,11 @@ fn only_existing_accounts_become_contacts() {
     let folder = folder.path();
     let server = ServerProcess::start(folder);
     for account in ["juliet@example.org", "romeo@example.org"] {
-        let added = run(folder, &["user", "add", account, "--password", "secret"]);
+        let added = run(folder, &["user", "create", account, "--password", "secret"]);
         assert!(added.status.success());
     }
     for (host, code) in [("example.org", 0), ("nope.org", 1)] {
-        let listed = run(folder, &["user", "list", "--host", host]);
+        let listed = run(folder, &["user", "list", "--domain", host]);
         assert_eq!(listed.status.code(), Some(code), "{}", String::from_utf8_lossy(&listed.stderr));
     }
     let (reader, writer) = std::io::pipe().expect("a pipe");

@@ -100,7 +100,7 @@ fn member_says_that_it_waits_for_a_connection_and_keeps_its_lease() {
     }
     server.wait_for("ready");
     assert!(
-        run(folder.path(), &["user", "add", "ann@example.org", "--password", "correct horse"])
+        run(folder.path(), &["user", "create", "ann@example.org", "--password", "correct horse"])
             .status
             .success()
     );

@@ -112,7 +112,7 @@ fn selection_reaches_every_account_that_matches() {
 fn selecting_everybody_locks_no_administrator_out() {
     let console = ConsoleFixture::start();
     console.server.ensure_account("romeo@example.org");
-    console.run(&format!("admin grant {JULIET} --role administer"), "");
+    console.run(&format!("admin add {JULIET} --role administer"), "");
     let login = console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(PASSWORD)));
     for (login, reason) in
         [(login.unwrap(), "it is your own account"), (console.log_in_by_link(""), "the last administrator")]
@@ -160,7 +160,7 @@ fn every_class_moves_up_once() {
     admin.submit(&form, "to:11a@example.org=leavers&force=true");
     assert_eq!(classes(), ["", "", "ann", "bob cem"]);
 
-    console.run("admin grant ann@example.org --role administer", "");
+    console.run("admin add ann@example.org --role administer", "");
     let limited = ConsoleUser::new(&console, console.log_in_by_link("--domain example.org"));
     let error = limited.refusal(&limited.open("do/group.move-all"), "to:11a@example.org=Leavers");
     assert!(error.contains("rights that you do not have"), "{error}");

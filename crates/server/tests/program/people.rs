@@ -56,7 +56,7 @@ fn imported_people_are_found_by_any_part_of_their_names() {
             assert!(!console.get(login, page).body.contains("Müller"), "{page}");
         }
     }
-    let invitation = console.link(&format!("invite {JULIET}"));
+    let invitation = console.link(&format!("invitation create {JULIET}"));
     assert!(
         web::exchange(server, &web::request("GET", &invitation, "", "")).contains("Júlia Müller (juliet@")
     );

@@ -148,7 +148,7 @@ impl<'a> AccountAccess<'a> {
             api_token: console.run(&format!("token create test --domain {domain}"), "token"),
             upload_link: web::slot(&mut client, "a", 5).0,
             transfer: bytestreams::open_transfer(&mut client, &format!("{jid}/open")),
-            invitation: console.link(&format!("invite {jid}")),
+            invitation: console.link(&format!("invitation create {jid}")),
             reset_link: console.link(&format!("user reset {jid}")),
             console,
             domain,

@@ -152,7 +152,7 @@ fn unfinished_write_is_reported_until_it_is_committed() {
     let folder = folder.path();
     let (_server, http) = monitored(&postgres, folder, &[]);
     set(&postgres, "synchronous_standby_names", "lost");
-    let mut add = stentor(folder, &["user", "add", "a@example.org", "--password", "secret"]);
+    let mut add = stentor(folder, &["user", "create", "a@example.org", "--password", "secret"]);
     let _adding = ChildProcess::spawn(add.stdout(Stdio::null()).stderr(Stdio::null())).expect("it runs");
     let warnings = warnings_in_state(folder, "stalled");
     assert_matches!(&warnings[..], [text] if text.contains("have not finished"));
@@ -199,7 +199,7 @@ fn accounts_survive_joining_and_leaving_a_cluster() {
         let mut server = ServerProcess::spawn(&mut on(&postgres, folder, &["serve"], settings));
         server.wait_for("ready");
         accounts(&expected);
-        let added = run(folder, &["user", "add", name, "--password", "secret"]);
+        let added = run(folder, &["user", "create", name, "--password", "secret"]);
         assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
         expected.push(name);
         accounts(&expected);
@@ -229,7 +229,7 @@ fn member_does_not_stop_a_single_server() {
         first.wait_for("refused a cluster member that started on this server's database")["name"],
         "a"
     );
-    assert!(run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+    assert!(run(one.path(), &["user", "create", "a@example.org", "--password", "secret"]).status.success());
 
     first.signal(Signal::KILL);
     first.process.child().wait().expect("it ends");
@@ -281,7 +281,9 @@ fn server_that_lets_its_database_sleep_keeps_members_off_it() {
     let why = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(3), "{why}");
     assert!(why.contains("belongs to a single server with store.allow_sleep"), "{why}");
-    assert!(run(single.path(), &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+    assert!(
+        run(single.path(), &["user", "create", "a@example.org", "--password", "secret"]).status.success()
+    );
     assert!(run(single.path(), &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
 
@@ -307,7 +309,7 @@ fn single_server_continues_on_a_promoted_standby() {
     let mut server =
         ServerProcess::spawn(&mut on(&first, folder, &["serve"], &[("STENTOR__STORE__URL", &url)]));
     server.wait_for("ready");
-    let add = |name: &str| run(folder, &["user", "add", name, "--password", "secret"]).status.success();
+    let add = |name: &str| run(folder, &["user", "create", name, "--password", "secret"]).status.success();
     let change = |how: &str, folders: &[&Path]| {
         assert!(Command::new(SCRIPT).arg(how).args(folders).status().expect("it runs").success(), "{how}");
     };
@@ -340,7 +342,7 @@ fn restarted_member_avoids_and_names_an_old_primary() {
     let check = || on(&first, folder, &["check", "database"], &settings).output().expect("it runs");
     let mut server = ServerProcess::spawn(&mut on(&first, folder, &["serve"], &settings));
     server.wait_for("ready");
-    assert!(run(folder, &["user", "add", "a@example.org", "--password", "secret"]).status.success());
+    assert!(run(folder, &["user", "create", "a@example.org", "--password", "secret"]).status.success());
     assert!(check().status.success());
     server.signal(Signal::KILL);
     server.process.child().wait().expect("it ends");
@@ -356,7 +358,7 @@ fn restarted_member_avoids_and_names_an_old_primary() {
     assert_eq!(server.wait_for("an old primary of the database still accepts writes")["host"], old);
     server.wait_for("ready");
     assert!(run(folder, &["user", "show", "a@example.org"]).status.success());
-    assert!(run(folder, &["user", "add", "b@example.org", "--password", "secret"]).status.success());
+    assert!(run(folder, &["user", "create", "b@example.org", "--password", "secret"]).status.success());
     let checked = check();
     let why = String::from_utf8_lossy(&checked.stderr);
     assert!(
@@ -376,7 +378,7 @@ fn backup_from_another_machine_does_not_lock_out_the_server() {
     server.wait_for("ready");
     let kept = on(&postgres, other.path(), &["backup", "kept"], &[]).output().expect("it runs");
     assert!(kept.status.success(), "{}", String::from_utf8_lossy(&kept.stderr));
-    let added = run(one.path(), &["user", "add", "a@example.org", "--password", "secret"]);
+    let added = run(one.path(), &["user", "create", "a@example.org", "--password", "secret"]);
     assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
     assert!(run(one.path(), &["stop"]).status.success());
     assert_eq!(server.wait_for_exit(), Some(0));
@@ -480,7 +482,7 @@ fn outage_logs_three_lines() {
     let mut server = ServerProcess::spawn(&mut on(&postgres, folder.path(), &["serve"], MEMBER));
     server.wait_for("ready");
     let add =
-        |name: &str| run(folder.path(), &["user", "add", name, "--password", "secret"]).status.success();
+        |name: &str| run(folder.path(), &["user", "create", name, "--password", "secret"]).status.success();
     assert!(add("before@example.org"));
     server.wait_for("the operator ran a command");
 

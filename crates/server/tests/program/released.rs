@@ -304,7 +304,7 @@ fn accounts(server: &CheckedServer, alice: &mut TestClient) {
         assert_contains(&send_iq(alice, kind, ALICE, payload), expected);
     }
     assert_contains(&send_iq(alice, "get", "bob@example.org", &items("urn:xmpp:vcard4")), &["Bob Example"]);
-    assert_contains(&server.run_json(&["client", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
+    assert_contains(&server.run_json(&["device", "list", ALICE]).to_string(), &["d4565fa7", "Phone"]);
     assert_contains(
         &String::from_utf8_lossy(&server.command(&["check", "push", "bob@example.org"]).stdout),
         &["bridge.example.org"],

@@ -228,7 +228,7 @@ fn class_that_moves_up_does_not_read_last_years_room() {
         run(&server, "room post 6a@rooms.example.org Teacher Welcome");
         assert!(reads(&server, "young", "Welcome"), "{index}");
         assert_eq!(reads(&server, "young", "Secret"), is_read, "{index}");
-        run(&server, "room config 6a@rooms.example.org hidehistory=0");
+        run(&server, "room change 6a@rooms.example.org hidehistory=0");
         assert!(reads(&server, "young", "Secret"), "{index}: the message is not deleted");
         stop(server);
     }

@@ -100,7 +100,7 @@ fn restore_keeps_each_kind_of_revocation_unless_it_goes_back_entirely() {
         &format!("token delete {token_id}"),
         &format!("file delete {picture}"),
         &format!("room affiliate {ROOM} pat@ outcast"),
-        "client remove lost@ phone",
+        "device remove lost@ phone",
         "admin remove boss@",
         "user disable tom@ --reason Safeguarding",
         "user ban troll@",
@@ -116,7 +116,7 @@ fn restore_keeps_each_kind_of_revocation_unless_it_goes_back_entirely() {
     ] {
         run(&server, command);
     }
-    set_password(&server, "add", "namesake", NEW_PASSWORD);
+    set_password(&server, "create", "namesake", NEW_PASSWORD);
     run(&server, "user disable namesake@");
     run(&server, "user delete namesake@ --everywhere");
     let journal = fs::read_to_string(&journals(&server, "data")[0]).unwrap();

@@ -48,14 +48,14 @@ fn operator_creates_changes_and_destroys_a_room() {
 
     run_json(folder, &["create", ROOM, "--owner", "juliet@example.org"]);
     assert_rejected(folder, &["create", ROOM, "--owner", "romeo@example.org"], "already exists");
-    run_json(folder, &["config", ROOM, "membersonly=1", "whois=anyone", "roomname=The lounge"]);
+    run_json(folder, &["change", ROOM, "membersonly=1", "whois=anyone", "roomname=The lounge"]);
     let texts =
         ["roomdesc=Mondays, Tuesdays", "roomsecret=one,two", "presencebroadcast=moderator, participant"];
-    run_json(folder, &[&["config", ROOM], &texts[..]].concat());
-    assert_rejected(folder, &["config", ROOM, "colour=red"], "a room has no setting colour");
+    run_json(folder, &[&["change", ROOM], &texts[..]].concat());
+    assert_rejected(folder, &["change", ROOM, "colour=red"], "a room has no setting colour");
     assert_rejected(
         folder,
-        &["config", ROOM, "membersonly=maybe"],
+        &["change", ROOM, "membersonly=maybe"],
         "\"Only members may enter\" accepts 0 or 1",
     );
     run_json(folder, &["affiliate", ROOM, "romeo@example.org", "member"]);
@@ -88,7 +88,7 @@ fn operator_creates_changes_and_destroys_a_room() {
         json!({"jid": ROOM, "name": "The lounge", "is_public": true, "is_open": false, "occupants": 0});
     wait_until_listed(folder, &json!([entry]));
 
-    run_json(folder, &["destroy", ROOM, "--reason", "We meet in the garden."]);
+    run_json(folder, &["delete", ROOM, "--reason", "We meet in the garden."]);
     assert_rejected(folder, &["show", ROOM], "there is no room");
     wait_until_listed(folder, &json!([]));
     assert!(run(folder, &["stop"]).status.success());
@@ -100,12 +100,12 @@ fn room_whose_only_owner_was_deleted_can_be_configured() {
     let folder = initialised();
     let folder = folder.path();
     let _server = ServerProcess::start(folder);
-    assert!(run(folder, &["user", "add", "juliet@example.org", "--password", "hunter2"]).status.success());
+    assert!(run(folder, &["user", "create", "juliet@example.org", "--password", "hunter2"]).status.success());
     run_json(folder, &["create", ROOM, "--owner", "juliet@example.org"]);
     run_json(folder, &["affiliate", ROOM, "romeo@example.org", "member"]);
-    assert!(run(folder, &["user", "remove", "juliet@example.org"]).status.success());
+    assert!(run(folder, &["user", "delete", "juliet@example.org"]).status.success());
     let people = json!([{"jid": "romeo@example.org", "affiliation": "member"}]);
     wait_for("the room has no owner", || run_json(folder, &["show", ROOM])["people"] == people);
-    run_json(folder, &["config", ROOM, "membersonly=1"]);
+    run_json(folder, &["change", ROOM, "membersonly=1"]);
     assert_eq!(run_json(folder, &["show", ROOM])["settings"]["membersonly"], "1");
 }

@@ -145,7 +145,7 @@ fn refused_restore_does_not_lock_out_the_running_server() {
     let output = restore.envs(postgres.settings(other.path())).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && stderr.contains("already has accounts"), "{stderr}");
-    let added = server.command(&["user", "add", "later@example.org", "--password", "long-secret-1"]);
+    let added = server.command(&["user", "create", "later@example.org", "--password", "long-secret-1"]);
     assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
 }
 

@@ -161,7 +161,7 @@ fn account_is_erased_when_its_time_is_over() {
     assert_succeeds(&server, &format!("user trash {leaver} {namesake}"));
     let time = between(&backup(), "erase_at\\\":", ",").unwrap().to_owned();
     // The entry of this deletion stays, and must not erase the next owner of the name.
-    assert_succeeds(&server, &format!("user remove {namesake}"));
+    assert_succeeds(&server, &format!("user delete {namesake}"));
     server.ensure_account(&namesake);
     assert_succeeds(&server, &format!("user trash {waiting}"));
 

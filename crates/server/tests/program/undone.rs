@@ -45,7 +45,7 @@ fn listed_commands_repeat_what_a_restore_has_undone() {
     let server = CheckedServer::start(&[UNDO]);
     create_accounts(&server, &PEOPLE.map(|username| username.trim_start_matches('-')));
     server.command_with(
-        &["user", "add", "--password-stdin", "--", "-hyphen@example.org"],
+        &["user", "create", "--password-stdin", "--", "-hyphen@example.org"],
         b"a long password\n",
     );
     apply(&server, "Username,Name\nlina,Lina Vogel\n", &[]);

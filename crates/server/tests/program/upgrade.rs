@@ -21,7 +21,7 @@ const NEWEST: u8 = 8;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
 const NO_BACKUPS: &str = "backups.enabled = false";
-const ADD_DOMAIN: [&str; 3] = ["domain", "add", "s.example"];
+const ADD_DOMAIN: [&str; 3] = ["domain", "create", "s.example"];
 
 /// Checks the format level everywhere that it is reported or stored. Returns a backup.
 #[track_caller]

@@ -48,7 +48,7 @@ fn reset_link_sets_one_password() {
         [400, 200, 404]
     );
     assert!(client.read_to_end().contains("the password was changed"));
-    console.run(&format!("admin grant {JULIET} --role read"), "");
+    console.run(&format!("admin add {JULIET} --role read"), "");
     let logins = ["a new password", PASSWORD].map(|password| {
         console.log_in("/console/login", &format!("address={JULIET}&password={}", encoded(password)))
     });
@@ -72,7 +72,7 @@ fn invitation_to_another_domain_ends_with_the_inviters_access() {
     for (number, command) in commands.iter().enumerate() {
         let inviter = format!("lead{number}@example.org");
         console.server.ensure_account(&inviter);
-        let invite = format!("invite {inviter} --host example.net");
+        let invite = format!("invitation create {inviter} --domain example.net");
         assert_eq!(sign_up(&console.link(&invite), &format!("early{number}")), 200, "{command}");
         let listed = console.server.run_json(&["invitation", "list", "--contact", &inviter]);
         assert!(listed.as_array().unwrap().is_empty(), "the inviter keeps no used token: {listed}");
@@ -97,7 +97,7 @@ fn pages_use_browser_language_and_operator_branding() {
         ("STENTOR__WEB__TERMS_URL", "https://example.org/terms"),
     ]);
     let reset = console.link(&format!("user reset {JULIET}"));
-    let invitation = console.link("invite");
+    let invitation = console.link("invitation create");
     let page = |request: String, language: &str, form: &str| {
         exchange(console.server.web.unwrap(), &request, &format!("Accept-Language: {language}\r\n"), form)
             .body
@@ -135,7 +135,7 @@ fn pages_require_passwords_of_ten_characters() {
     let console = ConsoleFixture::start();
     let login = console.log_in_by_link("");
     let reset = console.link(&format!("user reset {JULIET}"));
-    let invitation = console.link("invite --host example.net");
+    let invitation = console.link("invitation create --domain example.net");
     let web = |request: String, form: &str| exchange(console.server.web.unwrap(), &request, OWN_SITE, form);
     let short = "password=123456789&repeated=123456789";
     let check = |page: ConsoleResponse, refusal: ConsoleResponse| {

@@ -66,7 +66,7 @@ fn password_from_a_file(server: &CheckedServer) {
     for (n, bytes) in [text.clone().into_bytes(), format!("\u{feff}{text}").into(), utf_16].iter().enumerate()
     {
         let name = format!("saved{n}");
-        let add = ["user", "add", &format!("{name}@example.org"), "--password-stdin"];
+        let add = ["user", "create", &format!("{name}@example.org"), "--password-stdin"];
         assert!(server.command_with(&add, bytes).status.success(), "{name}");
         let (mut client, _) = TestClient::starttls(server, address("saved"), "example.org");
         client.authenticate("SCRAM-SHA-256", &name, PASSWORD, &ClientChannelBinding::None).unwrap();
@@ -94,7 +94,7 @@ fn password_changed(server: &CheckedServer) {
     new.read_until("<failed");
     new.read_until("</failed>");
     new.bind("b");
-    assert!(server.command(&["user", "remove", "s066@example.org"]).status.success());
+    assert!(server.command(&["user", "delete", "s066@example.org"]).status.success());
     let end = new.read_to_end();
     assert!(end.contains("<not-authorized"), "{end}");
     assert!(log_in("new-4711").is_err_and(|failure| failure.contains("<not-authorized")));
@@ -241,7 +241,7 @@ fn registration(server: &CheckedServer) {
 
 fn invitation(server: &CheckedServer) {
     server.ensure_account("host0445@example.org");
-    let invited = server.run_json(&["invite", "host0445@example.org"]);
+    let invited = server.run_json(&["invitation", "create", "host0445@example.org"]);
     let uri = invited["uri"].as_str().unwrap();
     assert!(uri.starts_with("xmpp:host0445@example.org?roster;preauth=") && uri.ends_with(";ibr=y"), "{uri}");
     let token = uri.split_once("preauth=").unwrap().1.trim_end_matches(";ibr=y");
@@ -278,7 +278,8 @@ fn invitation(server: &CheckedServer) {
     assert!(send_set(&mut client, &preauth(token)).contains("<item-not-found"), "it is used up");
 
     // A name that an invitation reserves is not available to others.
-    let promised = server.run_json(&["invite", "--host", "example.net", "--name", "promised0445"]);
+    let promised =
+        server.run_json(&["invitation", "create", "--domain", "example.net", "--name", "promised0445"]);
     let uri = promised["uri"].as_str().unwrap();
     assert!(uri.starts_with("xmpp:promised0445@example.net?register;preauth="), "{uri}");
     let (mut client, _) = TestClient::starttls(server, address("0445 promised"), "example.net");

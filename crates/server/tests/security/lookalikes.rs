@@ -37,20 +37,30 @@ fn s091_similar_name_is_refused() {
     }
     // An invitation cannot reserve a name that the registration would refuse.
     for (name, is_created) in [("paypa1", false), ("wei\u{df}", false), ("weiss", true)] {
-        let output = server.command(&["invite", "--host", "example.net", "--name", name]);
+        let output = server.command(&["invitation", "create", "--domain", "example.net", "--name", name]);
         assert_eq!(output.status.success(), is_created, "{name}: {output:?}");
     }
     // A reserved name is protected like an account's.
-    assert!(server.command(&["invite", "--host", "example.net", "--name", "kim"]).status.success());
+    assert!(
+        server
+            .command(&["invitation", "create", "--domain", "example.net", "--name", "kim"])
+            .status
+            .success()
+    );
     assert!(register(&server, "kirn").contains("<conflict"));
-    assert!(!server.command(&["invite", "--host", "example.net", "--name", "kirn"]).status.success());
+    assert!(
+        !server
+            .command(&["invitation", "create", "--domain", "example.net", "--name", "kirn"])
+            .status
+            .success()
+    );
     let table = server.folder().join("accounts.csv");
     std::fs::write(&table, format!("jid,password\nkim@example.net,{PASSWORD}\n")).unwrap();
     let output = server.command(&["user", "bulk", table.to_str().unwrap()]);
     assert!(String::from_utf8_lossy(&output.stdout).contains("an invitation reserves"), "{output:?}");
     server.ensure_account("ju1iet@example.org");
     // The name of a removed account is free again.
-    assert!(server.command(&["user", "remove", "paypal@example.net"]).status.success());
+    assert!(server.command(&["user", "delete", "paypal@example.net"]).status.success());
     assert!(register(&server, "paypa1").contains("type='result'"));
     // The setting is off.
     let server = CheckedServer::start(&[("STENTOR__HOST__1__REFUSE_LOOKALIKES", "false")]);
@@ -62,7 +72,7 @@ fn s091_similar_name_is_refused() {
 #[test]
 fn invited_guest_keeps_a_reserved_name_that_has_a_lookalike() {
     let server = CheckedServer::start(&[]);
-    let invited = server.run_json(&["invite", "--host", "example.net", "--name", "mamie"]);
+    let invited = server.run_json(&["invitation", "create", "--domain", "example.net", "--name", "mamie"]);
     server.ensure_account("marnie@example.net");
     assert!(!register(&server, "mamie").contains("type='result'"));
     let token = invited["uri"].as_str().unwrap().split_once("preauth=").unwrap().1;

@@ -22,7 +22,7 @@ fn room(server: &CheckedServer, name: &str, settings: &[&str]) -> String {
     server.ensure_account(&owner);
     run(server, &["create", &room, "--owner", &owner]);
     if !settings.is_empty() {
-        run(server, &[&["config", &room], settings].concat());
+        run(server, &[&["change", &room], settings].concat());
     }
     server.allow_loaded(&room);
     room
@@ -192,12 +192,12 @@ fn entry_restrictions(server: &CheckedServer) {
         assert!(response.contains("type='error'") || response.contains("/guest"), "{history}: {response}");
     }
     drop(guest);
-    run(server, &["config", room, "passwordprotectedroom=0", "membersonly=1"]);
+    run(server, &["change", room, "passwordprotectedroom=0", "membersonly=1"]);
     let mut outsider = user(server, "stranger", room);
     outsider.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
     let response = outsider.read_until("</presence>");
     assert!(response.contains("<registration-required"), "{response}");
-    run(server, &["config", room, "membersonly=0"]);
+    run(server, &["change", room, "membersonly=0"]);
     run(server, &["affiliate", room, "stranger-doors@example.org", "outcast"]);
     outsider.send(&format!("<presence to='{room}/stranger'><x xmlns='{MUC}'/></presence>"));
     let response = outsider.read_until("</presence>");

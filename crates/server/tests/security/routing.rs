@@ -34,7 +34,7 @@ fn spellings(server: &CheckedServer) {
         assert!(bound.contains(">s090@example.org/b<"), "{name}: {bound}");
         let jid = format!("{name}@EXAMPLE.org");
         assert!(server.command(&["user", "show", &jid]).status.success(), "{jid}");
-        assert!(!server.command(&["user", "add", &jid, "--password", "x"]).status.success(), "{jid}");
+        assert!(!server.command(&["user", "create", &jid, "--password", "x"]).status.success(), "{jid}");
         client.send(&format!(
             "<iq type='set' id='set'><query xmlns='jabber:iq:roster'>\
              <item jid='{name}friend@EXAMPLE.org' name='n{n}'/></query></iq>"
@@ -125,7 +125,7 @@ fn limits_and_keys(server: &CheckedServer) {
         );
         if !name.contains('\0') {
             let added =
-                server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);
+                server.command(&["user", "create", &format!("{name}@example.org"), "--password", PASSWORD]);
             assert!(!added.status.success(), "{name}");
         }
     }

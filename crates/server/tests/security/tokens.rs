@@ -79,18 +79,18 @@ fn tokens(server: &CheckedServer) {
     let run_command =
         |arguments: &[&str]| assert!(server.command(arguments).status.success(), "{arguments:?}");
     run_command(&["user", "passwd", "s065@example.org", "--password", "new-4711"]);
-    let has_token = || server.run_json(&["client", "list", "s065@example.org"])[0]["has_token"].clone();
+    let has_token = || server.run_json(&["device", "list", "s065@example.org"])[0]["has_token"].clone();
     assert_eq!(has_token(), false);
     // 4.2.
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
     let token = by_password(server, "new-4711");
     assert_accepted(by_token(server, &token, PHONE, "HT-SHA-256-NONE"));
-    let devices = server.run_json(&["client", "list", "s065@example.org"]);
+    let devices = server.run_json(&["device", "list", "s065@example.org"]);
     assert_eq!((&devices[0]["id"], &devices[0]["has_token"]), (&PHONE.into(), &true.into()), "{devices}");
-    run_command(&["client", "remove", "s065@example.org", "d4565fa7"]);
+    run_command(&["device", "remove", "s065@example.org", "d4565fa7"]);
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<credentials-expired");
     assert_refused(by_token(server, "guessed", PHONE, "HT-SHA-256-NONE"), "<not-authorized");
-    let devices = server.run_json(&["client", "list", "s065@example.org"]);
+    let devices = server.run_json(&["device", "list", "s065@example.org"]);
     assert!(!devices.to_string().contains(PHONE), "{devices}");
     // The password gives the device access again, but does not revive its old token.
     let removed_token = token;
@@ -100,7 +100,7 @@ fn tokens(server: &CheckedServer) {
     run_command(&["user", "disable", "s065@example.org"]);
     run_command(&["user", "enable", "s065@example.org"]);
     assert_eq!(has_token(), false);
-    run_command(&["user", "remove", "s065@example.org"]);
+    run_command(&["user", "delete", "s065@example.org"]);
     assert_refused(by_token(server, &token, PHONE, "HT-SHA-256-NONE"), "<not-authorized");
 }
 
@@ -114,11 +114,11 @@ fn revoked_before_binding(server: &CheckedServer) {
         let end = client.read_until("</stream:error>");
         assert!(end.contains("<reset") && !end.contains("<jid>"), "{case}: {end}");
     };
-    run_command(&["user", "add", JID, "--password", PASSWORD]);
+    run_command(&["user", "create", JID, "--password", PASSWORD]);
     let revocations: [&[&[&str]]; 3] = [
         &[&["user", "passwd", JID, "--password", PASSWORD]],
         &[&["user", "disable", JID], &["user", "enable", JID]],
-        &[&["user", "remove", JID], &["user", "add", JID, "--password", PASSWORD]],
+        &[&["user", "delete", JID], &["user", "create", JID, "--password", PASSWORD]],
     ];
     for commands in revocations {
         let client = TestClient::authenticated(server, from, JID);
@@ -134,7 +134,7 @@ fn revoked_before_binding(server: &CheckedServer) {
     let (mut client, _) = TestClient::starttls(server, from, "example.org");
     client.send(&authenticate("HT-SHA-256-NONE", &proof, PHONE, FAST));
     client.read_until("</success>");
-    run_command(&["client", "remove", JID, "d4565fa7"]);
+    run_command(&["device", "remove", JID, "d4565fa7"]);
     assert_revoked(client, "removed device");
     TestClient::online(server, from, &format!("{JID}/later")).sync();
 }
@@ -148,10 +148,10 @@ fn own_resource(server: &CheckedServer) {
     client.bind("Monal-iOS.1");
     client.send("<iq type='set' id='p'><enable xmlns='urn:xmpp:push:0' jid='push.example.org'/></iq>");
     client.sync();
-    let devices = || server.run_json(&["client", "list", "monal@example.org"]);
+    let devices = || server.run_json(&["device", "list", "monal@example.org"]);
     wait_for("the session belongs to the device", || devices()[0]["sessions"][0] == "Monal-iOS.1");
     assert!(devices()[1].is_null(), "{}", devices());
-    assert!(server.command(&["client", "remove", "monal@example.org", "d4565fa7"]).status.success());
+    assert!(server.command(&["device", "remove", "monal@example.org", "d4565fa7"]).status.success());
     assert!(client.read_to_end().contains("this device was removed"));
     let pushes = server.command(&["check", "push", "monal@example.org"]);
     assert!(String::from_utf8_lossy(&pushes.stderr).contains("has registered for push"), "{pushes:?}");

@@ -124,7 +124,7 @@ fn long_header_name_is_rejected() {
 fn invitation_page_creates_one_account() {
     let server = start();
     server.ensure_account("juliet@example.org");
-    let invited = server.run_json(&["invite", "--host", "example.org"]);
+    let invited = server.run_json(&["invitation", "create", "--domain", "example.org"]);
     let token = invited["url"].as_str().unwrap().rsplit('/').next().unwrap();
     let submit = |token: &str, username: &str, password: &str| {
         let form = format!("username={username}&password={password}&repeated={password}");
@@ -306,7 +306,8 @@ fn uploads_are_deleted_with_their_account() {
         .unwrap();
     assert!(server.command(&["reload"]).status.success());
     let online = |server: &CheckedServer, name: &str| {
-        let added = server.command(&["user", "add", &format!("{name}@example.org"), "--password", PASSWORD]);
+        let added =
+            server.command(&["user", "create", &format!("{name}@example.org"), "--password", PASSWORD]);
         assert!(added.status.success(), "{added:?}");
         TestClient::online(server, address("files"), &format!("{name}@example.org/a"))
     };
@@ -324,7 +325,7 @@ fn uploads_are_deleted_with_their_account() {
     let name = by_command.split('/').nth(2).expect("a name");
     let paths = [format!("owners/tybalt@example.org/{name}"), format!("files/{}/{name}", &name[..2])];
     std::fs::hard_link(folder.join(&paths[0]), folder.join("copy")).unwrap();
-    assert!(server.command(&["user", "remove", "tybalt@example.org"]).status.success());
+    assert!(server.command(&["user", "delete", "tybalt@example.org"]).status.success());
     paris.send("<iq type='set' id='remove'><query xmlns='jabber:iq:register'><remove/></query></iq>");
     wait_for("the files are deleted", || server.run_json(&["status"])["uploads"]["used_bytes"] == 5);
     assert!(!is_served(&server, &by_command) && !is_served(&server, &by_client));

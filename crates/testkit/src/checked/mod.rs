@@ -210,7 +210,7 @@ impl CheckedServer {
 
     /// Creates an account, unless it exists.
     pub fn ensure_account(&self, jid: &str) {
-        let output = self.command(&["user", "add", jid, "--password", PASSWORD]);
+        let output = self.command(&["user", "create", jid, "--password", PASSWORD]);
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success() || text.contains("already"), "{jid}: {text}");
         self.accounts.lock().expect("no panic").insert(format!("{jid:?}"));

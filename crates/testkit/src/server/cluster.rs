@@ -409,7 +409,7 @@ impl TestServer for TestCluster {
     fn add_user(&self, localpart: &str, password: &str) -> Result<(), String> {
         let running = self.members.iter().find(|member| member.process.is_some());
         let name = running.ok_or("no member runs")?.name;
-        self.run_json(name, &["user", "add", &format!("{localpart}@{DOMAIN}"), "--password", password])
+        self.run_json(name, &["user", "create", &format!("{localpart}@{DOMAIN}"), "--password", password])
             .map(drop)
     }
 }

@@ -192,7 +192,7 @@ impl TestServer for StandaloneServer {
 
     fn add_user(&self, localpart: &str, password: &str) -> Result<(), String> {
         let mut command = Command::new(&self.program);
-        command.arg("--config").arg(&self.configuration).args(["user", "add", "--password-stdin"]);
+        command.arg("--config").arg(&self.configuration).args(["user", "create", "--password-stdin"]);
         command.arg(format!("{localpart}@{DOMAIN}")).stdin(Stdio::piped());
         process::run_with_input(&mut command, &format!("{password}\n")).map(drop)
     }

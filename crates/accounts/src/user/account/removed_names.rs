@@ -1,5 +1,5 @@
 //! The names of removed accounts. Other servers, and contacts there, still give such a name the rights of its last
-//! owner. So nobody can register it for `removed_name_days`. Only an operator gives it out, by `stentor user add` or by
+//! owner. So nobody can register it for `removed_name_days`. Only an operator gives it out, by `stentor user create` or by
 //! an invitation with that name. The host's own entity stores the names, beside its invitations.
 
 use crate::user::User;

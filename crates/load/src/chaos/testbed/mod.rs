@@ -147,7 +147,7 @@ impl ChaosTestbed {
             let config = format!("{}.toml", server.name);
             let jid = servers.jid(account);
             server_binary
-                .run(&["--config", &config, "user", "add", &jid, "--password", &servers.password])
+                .run(&["--config", &config, "user", "create", &jid, "--password", &servers.password])
                 .await?;
         }
         Ok((testbed, servers))

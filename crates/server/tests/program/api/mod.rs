@@ -301,7 +301,7 @@ fn request_fails_if_its_token_is_revoked_before_its_body_arrives() {
     let mut stream = connect(api.address);
     stream.write_all(whole.strip_suffix("{}").unwrap().as_bytes()).unwrap();
     assert_eq!(api.send_raw(&whole).0, 200);
-    api.run(&format!("token revoke {}", &api.token[8..20]));
+    api.run(&format!("token delete {}", &api.token[8..20]));
     assert_eq!(exchange(stream, "{}").0, 401);
     api.stop();
 }
@@ -323,7 +323,7 @@ fn token_ends_by_revocation_or_with_its_domain() {
     let status = |token: &str| api.call_with_token(token, "user.list", &json!({})).0;
     let reader = api.token("--days 1");
     assert!(api.run("token list").contains(&reader[8..20]) && status(&reader) == 200);
-    api.run(&format!("token revoke {}", &reader[8..20]));
+    api.run(&format!("token delete {}", &reader[8..20]));
     assert!(!api.run("token list").contains(&reader[8..20]) && status(&reader) == 401);
 
     let file = api.server.folder().join("stentor.toml");
@@ -331,13 +331,13 @@ fn token_ends_by_revocation_or_with_its_domain() {
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + profile).unwrap();
     write_certificate(api.server.folder(), "tenant.example");
     api.run("reload");
-    api.run("domain add tenant.example");
+    api.run("domain create tenant.example");
     let first = api.token("--role administer --domain tenant.example");
     assert_eq!(status(&first), 200);
     api.server.ensure_account(JULIET);
-    api.run(&format!("admin grant {JULIET} --role read --domain tenant.example"));
-    api.run("domain remove tenant.example --wait");
-    api.run("domain add tenant.example");
+    api.run(&format!("admin add {JULIET} --role read --domain tenant.example"));
+    api.run("domain delete tenant.example --wait");
+    api.run("domain create tenant.example");
     assert!(!(api.run("token list") + &api.run("admin list")).contains("tenant.example"));
     let second = api.token("--role administer --domain tenant.example");
     assert_eq!((status(&first), status(&second)), (401, 200));

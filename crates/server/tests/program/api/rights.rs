@@ -103,7 +103,7 @@ fn each_role_calls_only_its_operations() {
 fn token_of_another_domain_reaches_nothing() {
     let api = start();
     let clients = [JULIET, ROMEO].map(|jid| api.online(jid));
-    api.run(&format!("admin grant {ROMEO} --role read --domain example.org"));
+    api.run(&format!("admin add {ROMEO} --role read --domain example.org"));
     api.token("--domain example.org");
     let token = api.token("--role administer --domain example.net");
     let mut forbidden = BTreeSet::new();
@@ -152,7 +152,7 @@ fn token_of_another_domain_reaches_nothing() {
 #[test]
 fn nobody_gains_rights_by_another_account_or_token() {
     let api = start();
-    api.run(&format!("admin grant {ROMEO} --role administer"));
+    api.run(&format!("admin add {ROMEO} --role administer"));
     let own = api.token("--role administer --domain example.org");
     let moderator = api.token("--role moderate");
     let status = |token: &str, operation: &str, input: Value| api.call_with_token(token, operation, &input).0;
@@ -207,7 +207,7 @@ fn commands_in_a_client_follow_the_role() {
     );
 
     for role in [AdminRole::Read, AdminRole::Moderate, AdminRole::Administer] {
-        api.run(&format!("admin grant {ROMEO} --role {role} --domain example.org"));
+        api.run(&format!("admin add {ROMEO} --role {role} --domain example.org"));
         let menu = send_request(ROMEO, "get", items);
         assert!(menu.contains("urn:stentor:devices#list"), "{menu}");
         for metadata in OPERATIONS.iter().map(|entry| &entry.metadata) {
@@ -231,7 +231,7 @@ fn commands_in_a_client_follow_the_role() {
     assert!(run(ROMEO, "urn:stentor:operation#stop", "").contains("<feature-not-implemented"));
 
     // The next person with this name does not inherit the role.
-    api.run(&format!("user remove {ROMEO}"));
+    api.run(&format!("user delete {ROMEO}"));
     api.server.ensure_account(ROMEO);
     assert!(run(ROMEO, list, "").contains("<forbidden"));
     assert_eq!(api.call("admin.list", json!({}))["entries"], json!([]));
@@ -242,11 +242,11 @@ fn commands_in_a_client_follow_the_role() {
 #[test]
 fn rights_are_checked_against_every_changed_account() {
     let api = start();
-    api.run(&format!("admin grant {ROMEO} --role administer"));
+    api.run(&format!("admin add {ROMEO} --role administer"));
     for name in ["nurse", "leaver"] {
         api.server.ensure_account(&format!("{name}@example.org"));
     }
-    api.run("user remove leaver@example.org");
+    api.run("user delete leaver@example.org");
     api.run(&format!("group create all@example.org {ROMEO}"));
     let own = api.token("--role administer --domain example.org");
     let moderator = api.token("--role moderate");
@@ -268,7 +268,7 @@ fn rights_are_checked_against_every_changed_account() {
 fn removed_name_needs_an_administrator() {
     let api = start();
     api.server.ensure_account("leaver@example.net");
-    api.run("user remove leaver@example.net");
+    api.run("user delete leaver@example.net");
     let table = json!({ "file": "jid,password\nleaver@example.net,a\nnew@example.net,b", "dry_run": true });
     wait_for("the name is reserved", || api.call("user.bulk", table.clone())["bad"][0]["line"] == 2);
     let moderator = api.token("--role moderate");
@@ -326,7 +326,7 @@ fn token_expires_no_later_than_its_creator() {
 fn standard_command_serves_its_domain_and_each_address() {
     let api = start();
     api.server.ensure_account("ann@example.net");
-    api.run(&format!("admin grant {ROMEO} --role administer"));
+    api.run(&format!("admin add {ROMEO} --role administer"));
     let [mut romeo, mut juliet, ann] = [ROMEO, JULIET, "ann@example.net"].map(|jid| api.online(jid));
     let mut run = |node: &str, field: &str, values: &[&str]| {
         let values: String = values.iter().map(|value| format!("<value>{value}</value>")).collect();

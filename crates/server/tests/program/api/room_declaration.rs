@@ -233,7 +233,7 @@ fn repeated_list_of_members_lifts_no_ban() {
 fn ad_hoc_command_takes_a_person_in_each_line() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(JULIET);
-    api.run(&format!("admin grant {JULIET} --role administer"));
+    api.run(&format!("admin add {JULIET} --role administer"));
     let mut juliet = api.online(JULIET);
     let mut run = |content: &str| {
         let node = "xmlns='http://jabber.org/protocol/commands' node='urn:stentor:operation#room.set'";

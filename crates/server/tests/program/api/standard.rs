@@ -20,7 +20,7 @@ fn run(client: &mut TestClient, to: &str, node: &str, field: &str, values: &[&st
 fn new_account_gets_the_welcome_of_its_domain() {
     let api = ApiFixture::start(&[]);
     api.server.ensure_account(ROMEO);
-    api.run(&format!("admin grant {ROMEO} --role administer"));
+    api.run(&format!("admin add {ROMEO} --role administer"));
     let mut romeo = api.online(ROMEO);
     run(&mut romeo, "example.org", "set-welcome", "welcome", &["Welcome to", "&lt;Verona&gt;"]);
     assert!(run(&mut romeo, "example.org", "set-welcome", "", &[]).contains("<value>Welcome to</value>"));
@@ -49,7 +49,7 @@ fn commands_respond_at_the_domain_and_at_own_address() {
     for jid in [JULIET, ROMEO, "nurse@example.org", "ann@example.net"] {
         api.server.ensure_account(jid);
     }
-    api.run(&format!("admin grant {ROMEO} --role administer"));
+    api.run(&format!("admin add {ROMEO} --role administer"));
     api.run("user disable nurse@example.org");
     api.run(&format!("contact add {JULIET} ann@example.net --name Ann"));
     let [mut romeo, mut juliet] = [ROMEO, JULIET].map(|jid| api.online(jid));
@@ -101,7 +101,7 @@ fn commands_respond_at_the_domain_and_at_own_address() {
     edit("edit-admin", "adminjids", &[ROMEO]);
     assert_eq!(column(&api.call("admin.list", json!({})), "jid"), [ROMEO]);
 
-    api.run(&format!("admin grant {JULIET} --role administer --domain example.net"));
+    api.run(&format!("admin add {JULIET} --role administer --domain example.net"));
     for other in [JULIET, "ann@example.net"] {
         let refusal = edit("edit-admin", "adminjids", &[ROMEO, other]);
         assert!(

@@ -41,7 +41,7 @@ fn tenant_learns_nothing_of_others() {
     for jid in [JULIET, ROMEO].iter() {
         api.server.ensure_account(jid);
     }
-    api.run(&format!("admin grant {ROMEO} --role read"));
+    api.run(&format!("admin add {ROMEO} --role read"));
     providers::configure(
         &api.server,
         &format!("provider = 'http'\nhttp.url = '{}?key=OURS'", service.url),

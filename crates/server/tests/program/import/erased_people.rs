@@ -47,7 +47,7 @@ fn name_that_was_used_again_before_an_export_is_imported() {
     let old = CheckedServer::start(&[]);
     old.ensure_account("eva@example.org");
     command(&old, "user delete eva@ --everywhere");
-    old.command_with(&["user", "add", "--password-stdin", "eva@example.org"], b"a long password\n");
+    old.command_with(&["user", "create", "--password-stdin", "eva@example.org"], b"a long password\n");
     command(&old, "export example.org --folder moved");
     let new = CheckedServer::start(&[]);
     run(&new, "import", &[], &old.folder().join("moved"));

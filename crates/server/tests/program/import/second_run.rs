@@ -373,7 +373,7 @@ fn removed_accounts_are_disabled_by_their_source_only() {
     let accounts = [("juliet", "other"), ("romeo", "b"), ("nurse", "c")];
     assert_eq!(names(&import(&accounts), "left_out", "another person"), &json!(["juliet@example.org"]));
     assert_eq!(disabled(), [true, false, false, false, false]);
-    server.run_json(&["user", "remove", "juliet@example.org"]);
+    server.run_json(&["user", "delete", "juliet@example.org"]);
     import(&accounts);
     assert_eq!(disabled(), [false; 5]);
 }

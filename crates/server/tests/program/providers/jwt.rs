@@ -108,11 +108,11 @@ fn token_from_before_a_deletion_opens_no_new_account() {
     configure(&server, BY_SECRET, "");
     let old = token(json!({ "sub": "juliet", "iat": 1_000 }));
     assert_contains(&plain(&server, JULIET, &old).1, "<success");
-    run(&server, &format!("user remove {JULIET}")).unwrap();
+    run(&server, &format!("user delete {JULIET}")).unwrap();
     wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
     assert_contains(&plain(&server, JULIET, &old).1, "<account-disabled/>");
 
-    run(&server, &format!("user add {JULIET} --no-password")).unwrap();
+    run(&server, &format!("user create {JULIET} --no-password")).unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     assert_contains(&plain(&server, JULIET, &token(json!({ "sub": "juliet", "iat": now }))).1, "<success");
     assert_contains(&plain(&server, JULIET, &old).1, "<credentials-expired/>");
@@ -176,10 +176,10 @@ fn existing_account_keeps_its_data_not_its_password() {
     assert_contains(&by_device_token(&server, DOMAIN, &old_device), "credentials-expired");
 
     assert_contains(
-        &run(&server, "user add new@example.org --no-password").unwrap_err(),
+        &run(&server, "user create new@example.org --no-password").unwrap_err(),
         "the password is missing",
     );
-    run(&server, "user add new@example.net --no-password").unwrap();
+    run(&server, "user create new@example.net --no-password").unwrap();
     let mut romeo = TestClient::online(&server, address("providers"), "romeo@example.org/a");
     for jid in [JULIET, "new@example.net"] {
         romeo.send(&format!("<message to='{jid}' type='chat'><body>waited</body></message>"));
@@ -204,8 +204,8 @@ fn existing_account_keeps_its_data_not_its_password() {
     for command in [
         "user passwd J --password x",
         "user reset J",
-        "user add x@example.net --password x",
-        "invite --host example.net",
+        "user create x@example.net --password x",
+        "invitation create --domain example.net",
     ] {
         assert_contains(&run(&server, &command.replace('J', JULIET)).unwrap_err(), " provider ");
     }
@@ -229,10 +229,10 @@ fn token_opens_no_account_of_another_person() {
     for token in [&first, &second] {
         assert_contains(&plain(&server, JULIET, token).1, "account-disabled");
     }
-    run(&server, &format!("user remove {JULIET}")).unwrap();
+    run(&server, &format!("user delete {JULIET}")).unwrap();
     wait_for("the name is reserved", || run(&server, &format!("check login {JULIET}")).is_err());
     assert_contains(&plain(&server, JULIET, &second).1, "account-disabled");
-    run(&server, &format!("user add {JULIET} --no-password")).unwrap();
+    run(&server, &format!("user create {JULIET} --no-password")).unwrap();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let renewed = token(json!({ "sub": "juliet", "id": 1, "iat": now }));
     assert_contains(&plain(&server, JULIET, &renewed).1, "<success");
@@ -306,7 +306,7 @@ fn expired_device_token_stays_revoked_after_the_next_login() {
 fn console_offers_passwords_only_without_a_provider() {
     let console = ConsoleFixture::start();
     configure(&console.server, BY_SECRET, "");
-    run(&console.server, &format!("user add {JULIET} --no-password")).unwrap();
+    run(&console.server, &format!("user create {JULIET} --no-password")).unwrap();
     let offers = |account: &str| {
         let page = console.get(&console.log_in_by_link(""), &format!("accounts?show={account}")).body;
         ["Reset the password", "Set a password", "Disable"].map(|label| page.contains(label))
@@ -324,7 +324,7 @@ fn expired_console_login_stays_ended_after_the_next_login() {
     let log_in_by_app = || assert_contains(&plain(server, JULIET, &token_for("juliet")).1, "<success");
     let form = format!("address={JULIET}&password={}", token_for("juliet"));
     log_in_by_app();
-    console.run(&format!("admin grant {JULIET} --role read"), "");
+    console.run(&format!("admin add {JULIET} --role read"), "");
     let old = console.log_in("/console/login", &form).expect("a login");
     log_in_by_app();
     assert!(console.is_logged_in(&old));
@@ -347,7 +347,7 @@ fn with_two_domains() -> CheckedServer {
     configure(&server, "", &format!("[[profile]]\n{files}\n[profile.login]\n{BY_SECRET}"));
     for domain in ["a.example", "b.example"] {
         write_certificate(server.folder(), domain);
-        run(&server, &format!("domain add {domain}")).unwrap();
+        run(&server, &format!("domain create {domain}")).unwrap();
     }
     server
 }
@@ -358,8 +358,8 @@ fn token_from_before_the_removal_of_its_domain_opens_no_account() {
     let juliet = "juliet@a.example";
     let old = token(json!({ "sub": juliet, "iat": 1_000 }));
     assert_contains(&plain(&server, juliet, &old).1, "<success");
-    run(&server, "domain remove a.example --wait").unwrap();
-    run(&server, "domain add a.example").unwrap();
+    run(&server, "domain delete a.example --wait").unwrap();
+    run(&server, "domain create a.example").unwrap();
     assert_contains(&plain(&server, juliet, &old).1, "<credentials-expired/>");
     assert_contains(&plain(&server, juliet, &token_for(juliet)).1, "<not-authorized/>");
 

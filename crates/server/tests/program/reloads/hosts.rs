@@ -114,7 +114,7 @@ pub(super) fn registers(fixture: &ReloadFixture, source: &str, name: &str) -> bo
     let response = client.read_until("id='reg'");
     let is_registered = response.contains("type='result'");
     if is_registered {
-        let removed = fixture.server.command(&["user", "remove", &format!("{name}@example.org")]);
+        let removed = fixture.server.command(&["user", "delete", &format!("{name}@example.org")]);
         assert!(removed.status.success());
     }
     is_registered
@@ -186,7 +186,7 @@ fn lookalike_is_accepted(fixture: &ReloadFixture) -> bool {
 
 fn removed_name_is_free(fixture: &ReloadFixture) -> bool {
     fixture.server.ensure_account("again@example.org");
-    assert!(fixture.server.command(&["user", "remove", "again@example.org"]).status.success());
+    assert!(fixture.server.command(&["user", "delete", "again@example.org"]).status.success());
     registers(fixture, "again", "again")
 }
 
@@ -199,7 +199,7 @@ fn deletes_own_account(fixture: &ReloadFixture) -> bool {
     let is_deleted = send_iq(&mut leaver, "", "set", removal).contains("type='result'");
     if is_deleted {
         // The name is needed again.
-        assert!(fixture.server.command(&["user", "remove", "leaver@example.org"]).status.success());
+        assert!(fixture.server.command(&["user", "delete", "leaver@example.org"]).status.success());
     }
     is_deleted
 }

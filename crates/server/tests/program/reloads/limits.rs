@@ -161,7 +161,7 @@ fn announced_time(mut client: TestClient) -> String {
 /// A client acknowledges nothing. The server sends it a limited number of messages, and keeps the others in its store.
 fn messages_wait_for_acknowledgements(fixture: &ReloadFixture) -> bool {
     // A new account has no messages of an earlier call.
-    fixture.server.command(&["user", "remove", "slow@example.org"]);
+    fixture.server.command(&["user", "delete", "slow@example.org"]);
     fixture.server.ensure_account("slow@example.org");
     let mut slow = TestClient::online(&fixture.server, address("live slow"), "slow@example.org/a");
     slow.enable_sm();

@@ -379,7 +379,7 @@ fn next_holder_of_a_name_inherits_no_value() {
         let mut romeo = online(&server, ROMEO);
         juliet.send(&chat(ROMEO, "x"));
         juliet.read_until("number 1.");
-        run(&server, &format!("user remove {JULIET}")).unwrap();
+        run(&server, &format!("user delete {JULIET}")).unwrap();
         romeo.read_until(&format!("<body>{JULIET}"));
         server.ensure_account(JULIET);
     }

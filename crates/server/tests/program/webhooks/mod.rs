@@ -141,7 +141,7 @@ fn each_kind_of_event_arrives_signed() {
     assert_succeeds(&server, "message send new@example.org juliet@example.org refused");
     wait_for("the refusal", || receiver.events().iter().any(|event| event["type"] == "message.refused"));
     drop(juliet);
-    for command in ["disable new@example.org", "enable new@example.org", "remove new@example.org"] {
+    for command in ["disable new@example.org", "enable new@example.org", "delete new@example.org"] {
         assert_succeeds(&server, &format!("user {command}"));
     }
     let arrived = || {
