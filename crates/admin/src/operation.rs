@@ -151,7 +151,7 @@ impl OperationMetadata {
         Self { part_of: Some(command), ..self }
     }
 
-    /// Its command, as it is typed.
+    /// Its name in the log and in messages, such as `user add`. [`crate::cli::command_name`] gives the words to type.
     pub fn command(&self) -> String {
         self.part_of.map_or_else(|| self.name.replace('.', " "), str::to_owned)
     }

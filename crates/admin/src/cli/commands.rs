@@ -2,8 +2,8 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use super::aliases::{EXAMPLES, RENAMED};
 use super::confirmation::{ConfirmationTerminal, given_arguments};
+use super::vocabulary::{EXAMPLES, RENAMED, command_path};
 use super::{CliError, CliErrorKind, CliSession};
 use crate::inputs::TypedAddress;
 use crate::operations::{GROUPS, user_list};
@@ -15,31 +15,24 @@ const YES: &str = "yes";
 /// already is extended.
 pub fn add_commands(mut program: Command, is_wanted: impl Fn(&str) -> bool) -> Command {
     for entry in OPERATIONS.iter().filter(|entry| entry.metadata.part_of.is_none()) {
-        let new_name = RENAMED.iter().find(|(old, _)| *old == entry.metadata.name).map(|(_, new)| *new);
-        for name in new_name.into_iter().chain([entry.metadata.name]) {
-            if name.split('.').next().is_some_and(&is_wanted) {
-                program = add(program, entry, name, 0);
-            }
+        let path = command_path(entry.metadata.name);
+        if path.split('.').next().is_some_and(&is_wanted) {
+            program = add(program, entry, path, 0);
         }
     }
     program
-}
-
-fn is_deprecated(name: &str) -> bool {
-    RENAMED.iter().any(|(old, _)| *old == name)
 }
 
 /// Adds the words of `name` from the byte `from` on.
 fn add(mut parent: Command, entry: &'static OperationEntry, name: &'static str, from: usize) -> Command {
     let rest = name.get(from..).unwrap_or_default();
     let Some((word, _)) = rest.split_once('.') else {
-        return parent.subcommand(with_examples(command(entry, rest), name).hide(is_deprecated(name)));
+        return parent.subcommand(with_examples(command(entry, rest), name));
     };
     let path = name.get(..from + word.len()).unwrap_or_default();
     if parent.find_subcommand(word).is_none() {
         let about = GROUPS.iter().find(|(name, _)| *name == path).map(|(_, about)| *about);
-        let group =
-            with_examples(Command::new(word), path).about(about.unwrap_or_default()).hide(about.is_none());
+        let group = with_examples(Command::new(word), path).about(about.unwrap_or_default());
         parent = parent.subcommand(group.subcommand_required(true).arg_required_else_help(true));
     }
     if let Some(group) = parent.find_subcommand_mut(word) {
@@ -50,7 +43,7 @@ fn add(mut parent: Command, entry: &'static OperationEntry, name: &'static str, 
 
 fn command(entry: &OperationEntry, word: &'static str) -> Command {
     let command = (entry.arguments)(Command::new(word)).mut_args(|argument| match argument.get_long() {
-        Some("host") => argument.long("domain").alias("host").value_name("DOMAIN"),
+        Some("host") => argument.long("domain").value_name("DOMAIN"),
         _ => argument,
     });
     let yes =
@@ -84,7 +77,8 @@ impl<'a> ParsedCommand<'a> {
             matches = below;
         }
         let name = words.join(".");
-        let operation = RENAMED.iter().find(|(_, new)| *new == name).map_or(&*name, |(old, _)| old);
+        let operation =
+            RENAMED.iter().find(|(_, path)| *path == name).map_or(&*name, |(operation, _)| operation);
         let entry = OperationEntry::find(operation).ok().filter(|entry| entry.metadata.part_of.is_none())?;
         Some(Self { entry, matches })
     }

@@ -1,6 +1,5 @@
 //! The commands that call the running server, derived from the operation table, and the output of all commands.
 
-mod aliases;
 mod commands;
 mod confirmation;
 mod escape;
@@ -8,11 +7,12 @@ mod journal;
 mod output;
 mod password;
 mod terminal;
+mod vocabulary;
 
-pub use aliases::{EXAMPLES, command_name};
 pub use commands::{ParsedCommand, add_commands};
 pub use confirmation::ConfirmationTerminal;
 pub use escape::{ControlCharEscaper, escaped, is_hidden};
 pub use journal::journal_prefix;
 pub use output::{CliError, CliErrorKind, CliOutput, duration, plural, table, write};
 pub use terminal::CliSession;
+pub use vocabulary::{EXAMPLES, command_name};

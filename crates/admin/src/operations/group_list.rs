@@ -1,6 +1,6 @@
 //! `stentor group list`, `search` and `show`.
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,53 +19,21 @@ use crate::{
 };
 
 /// List the groups of a domain
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     /// The domain [default: the caller's domain, otherwise the first domain]
+    #[arg(long, help = "The domain [default: the first domain]")]
     pub host: Option<DomainInput>,
     /// List only the ids that begin with this text
+    #[arg(long, value_name = "TEXT")]
     pub prefix: Option<String>,
     /// The maximum number of entries per page, up to 500
+    #[arg(skip)]
     pub limit: Option<u16>,
     /// The last group of the previous page
+    #[arg(skip)]
     pub after: Option<GroupJid>,
-}
-
-/// List the groups of a domain
-#[derive(Args)]
-struct GroupListArgs {
-    /// The domain [default: the first domain]
-    #[arg(long)]
-    host: Option<DomainInput>,
-    /// Scripts name the domain without its option.
-    #[arg(hide = true, conflicts_with = "host")]
-    bare: Option<DomainInput>,
-    /// List only the ids that begin with this text
-    #[arg(long, value_name = "TEXT")]
-    prefix: Option<String>,
-}
-
-impl FromArgMatches for List {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let GroupListArgs { host, bare, prefix } = GroupListArgs::from_arg_matches(matches)?;
-        Ok(Self { host: host.or(bare), prefix, limit: None, after: None })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
-}
-
-impl Args for List {
-    fn augment_args(command: Command) -> Command {
-        GroupListArgs::augment_args(command)
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
 }
 
 /// A group in a list.

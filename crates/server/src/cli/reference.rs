@@ -89,7 +89,7 @@ fn add_command(command: &Command, level: &str, blocks: &mut Vec<String>) {
     }
     blocks.extend(argument_list(command.get_arguments().filter(|argument| is_own(argument))));
 
-    let is_listed = |subcommand: &&Command| subcommand.get_name() != "help" && !subcommand.is_hide_set();
+    let is_listed = |subcommand: &&Command| subcommand.get_name() != "help";
     let subcommands: Vec<&Command> = command.get_subcommands().filter(is_listed).collect();
     if subcommands.is_empty() {
         // The help of a group only repeats the examples of its commands.

@@ -37,7 +37,7 @@ fn help(command: Command, parents: &str, text: &mut String) {
     let rendered = command.clone().bin_name(name.trim()).render_long_help();
     let lines: Vec<_> = rendered.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
     text.push_str(&format!("$ {name}--help\n{}\n\n", lines.join("\n").trim_end()));
-    for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help" && !sub.is_hide_set()) {
+    for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
         help(sub.clone().term_width(100), &name, text);
     }
 }
@@ -45,8 +45,7 @@ fn help(command: Command, parents: &str, text: &mut String) {
 #[test]
 fn help_has_one_vocabulary() {
     let program = program();
-    let mut shown: Vec<_> =
-        program.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name).collect();
+    let mut shown: Vec<_> = program.get_subcommands().map(Command::get_name).collect();
     let mut listed: Vec<_> =
         arguments::HELP_SECTIONS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     shown.sort_unstable();
@@ -164,7 +163,36 @@ fn usage_error_is_reported_like_other_failures() {
         "unrecognized subcommand 'onbord'\ntip: a similar subcommand exists: 'onboard'\n\
          Usage: stentor user [OPTIONS] <COMMAND>",
     );
-    check("user create example.org", "invalid value 'example.org' for '<JID>': write an account as name@domain");
+    check(
+        "user create example.org",
+        "invalid value 'example.org' for '<JID>': write an account as name@domain",
+    );
+}
+
+#[test]
+fn former_command_leads_to_the_present_one() {
+    let message = |line: &str| {
+        let words: Vec<_> = std::iter::once("stentor").chain(line.split(' ')).map(Into::into).collect();
+        usage_failure(&arguments::parse(&words).expect_err(line)).message
+    };
+    for entry in stentor_admin::OPERATIONS {
+        let former = entry.metadata.name.replace('.', " ");
+        let present = stentor_admin::cli::command_name(entry.metadata.name);
+        if former != present {
+            let message = message(&format!("--json {former} juliet@example.org"));
+            assert!(message.contains(&format!("'stentor {present}'")), "{message}");
+            assert!(!message.contains("similar"), "{message}");
+        }
+    }
+    for (line, tip) in [
+        ("user --json add juliet@example.org", "'stentor user create'"),
+        ("user list --host example.org", "the option is '--domain'"),
+        ("announce hello --host=example.org", "the option is '--domain'"),
+        ("group list example.org", "'--domain example.org'"),
+    ] {
+        assert!(message(line).contains(tip), "{}", message(line));
+    }
+    assert!(!message("status --host example.org").contains("--domain"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The vocabulary of the command line. Things are created, changed and deleted. Entries of a list are added and removed.
 
-/// The operations whose command has other words than their name. The name stays a hidden command, for scripts.
+/// The operations whose command has other words than their name.
 pub(super) const RENAMED: &[(&str, &str)] = &[
     ("admin.grant", "admin.add"),
     ("admin.revoke", "admin.remove"),
@@ -18,10 +18,14 @@ pub(super) const RENAMED: &[(&str, &str)] = &[
     ("user.remove", "user.delete"),
 ];
 
-/// The command of an operation as the help shows it, such as `user create` for `user.add`.
+/// The words of an operation's command, separated by dots.
+pub(super) fn command_path(operation: &str) -> &str {
+    RENAMED.iter().find(|(name, _)| *name == operation).map_or(operation, |(_, path)| path)
+}
+
+/// The command of an operation, such as `user create` for `user.add`.
 pub fn command_name(operation: &str) -> String {
-    let renamed = RENAMED.iter().find(|(old, _)| *old == operation);
-    renamed.map_or(operation, |(_, new)| new).replace('.', " ")
+    command_path(operation).replace('.', " ")
 }
 
 /// Each is in the help of its command, and in that of the command's group.
