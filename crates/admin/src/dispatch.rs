@@ -97,8 +97,9 @@ impl AdminContext {
     }
 
     fn check_level(&self, metadata: &OperationMetadata) -> OperationResult<()> {
+        let Some(change) = metadata.waits_for else { return Ok(()) };
         let what = format!("`{}`", metadata.command());
-        self.administration.level().require(metadata.level, what).map_err(ControlError::not_configured)
+        self.administration.level().require(change, what).map_err(ControlError::not_configured)
     }
 
     async fn execute(

@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
+use stentor_engine::FormatChange;
 
 use crate::cli::{CliError, CliSession};
 use crate::limits::{CONTROL_LONG_TIMEOUT, CONTROL_SHORT_TIMEOUT, INPUT_BYTES_MAX, LARGE_INPUT_BYTES_MAX};
@@ -91,8 +91,8 @@ pub struct OperationMetadata {
     pub role: AdminRole,
     /// The operation's effect on data: it reads, changes or destroys.
     pub effect: OperationEffect,
-    /// The format level that it needs. It is refused until the cluster has that level.
-    pub level: FormatLevel,
+    /// The change of a format that it needs. It is refused until the format level allows that.
+    pub waits_for: Option<FormatChange>,
     /// How long it may take.
     pub timeout: Duration,
     /// The largest input, as JSON.
@@ -112,7 +112,7 @@ impl OperationMetadata {
             name,
             role,
             effect,
-            level: FormatLevel::PREVIOUS,
+            waits_for: None,
             timeout: CONTROL_SHORT_TIMEOUT,
             input_bytes_max: INPUT_BYTES_MAX,
             is_local: false,
@@ -121,9 +121,9 @@ impl OperationMetadata {
         }
     }
 
-    /// It works from this format level on.
-    pub const fn level(self, level: FormatLevel) -> Self {
-        Self { level, ..self }
+    /// It works only at a format level that allows this change.
+    pub const fn waits_for(self, change: FormatChange) -> Self {
+        Self { waits_for: Some(change), ..self }
     }
 
     /// Its work grows with the store, or it waits for others.

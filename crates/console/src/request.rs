@@ -183,7 +183,8 @@ impl ConsoleRequest {
 
     /// True if the person's role and the format level allow the operation.
     pub(crate) fn is_available(&self, metadata: &OperationMetadata) -> bool {
-        self.may_call(metadata) && self.context.administration.level() >= metadata.level
+        let level = self.context.administration.level();
+        self.may_call(metadata) && metadata.waits_for.is_none_or(|change| level.allows(change))
     }
 
     /// The days for which a deletion can be undone. Zero if it erases at once.

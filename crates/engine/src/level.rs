@@ -2,10 +2,30 @@
 //!
 //! A program reads all data of [`FormatLevel::READABLE`], whichever level is in force. The level only limits what it
 //! writes and sends. So the previous release can run beside it, or replace it, until the upgrade is finished.
-//! A server runs only at [`FormatLevel::SUPPORTED`], so code needs to ask only whether the newest level is in force.
+//! A server runs only at [`FormatLevel::SUPPORTED`], so a [`FormatChange`] either waits for the newest level, or is
+//! in force everywhere.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
+
+/// Something that the previous release would misread or drop, and that therefore waits for [`FormatLevel::NEWEST`].
+///
+/// A release empties this enum. The compiler then finds each place that still waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FormatChange {
+    /// An account keeps its restriction when it loses its last restricted group, until somebody lifts it.
+    KeptRestrictions,
+    /// An account knows which of its groups have everybody, and those leave out restricted accounts.
+    AutomaticMemberships,
+    /// A group records that its restriction was lifted, and who has stayed from the time when it had everybody.
+    EndedGroupFlags,
+    /// A room records the user who has created it.
+    RoomCreators,
+    /// A host records the SASL mechanisms for which imported accounts have no keys.
+    KeylessMechanisms,
+    /// A cluster has an entity with the log of revocations.
+    RevocationLog,
+}
 
 /// The number of a format level. A level that another program names may be unknown to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -17,6 +37,8 @@ impl FormatLevel {
     pub const V1: Self = Self(1);
     /// The level of the previous release. An older store is raised to it before a server runs.
     pub const PREVIOUS: Self = Self(7);
+    /// The version of the previous release, for messages.
+    pub const PREVIOUS_RELEASE: &str = "0.5.0";
     /// The level of a new store, and the one to which an upgrade leads. `CHANGELOG.md` marks what it adds.
     pub const NEWEST: Self = Self(8);
     /// The levels of the stores and backups that this program opens.
@@ -34,15 +56,20 @@ impl FormatLevel {
         self.0
     }
 
-    /// Checks that this level, which is in force, allows something. `what` is the subject of the error's sentence.
+    /// True if a change may be stored and sent while this level is in force.
+    pub const fn allows(self, _: FormatChange) -> bool {
+        self.0 >= Self::NEWEST.0
+    }
+
+    /// Checks that this level, which is in force, allows a change. `what` is the subject of the error's sentence.
     ///
     /// # Errors
-    /// This level is below `needed`.
-    pub fn require(self, needed: Self, what: impl fmt::Display) -> Result<(), LevelTooLowError> {
-        if self >= needed {
+    /// The change still waits.
+    pub fn require(self, change: FormatChange, what: impl fmt::Display) -> Result<(), LevelTooLowError> {
+        if self.allows(change) {
             Ok(())
         } else {
-            Err(LevelTooLowError { what: what.to_string(), needed, level: self })
+            Err(LevelTooLowError { what: what.to_string(), level: self })
         }
     }
 }
@@ -81,10 +108,10 @@ impl fmt::Display for FormatLevelRange {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{what} needs format level {needed}, and the store has level {level}: run `stentor cluster upgrade finish` once \
-     no server has to go back to the previous version"
+     no server has to go back to the previous version",
+    needed = FormatLevel::NEWEST
 )]
 pub struct LevelTooLowError {
     what: String,
-    needed: FormatLevel,
     level: FormatLevel,
 }

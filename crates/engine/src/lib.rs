@@ -58,7 +58,7 @@ pub use injected_bugs::InjectedBugs;
 pub use interface_version::InterfaceVersion;
 pub use key::{ClusterMemberId, EntityKey, Epoch, SessionKey, Slot};
 pub use lane::{CommitOutcome, LaneScheduler, WriteBatch};
-pub use level::{FormatLevel, FormatLevelRange, LevelTooLowError};
+pub use level::{FormatChange, FormatLevel, FormatLevelRange, LevelTooLowError};
 pub use offer::{CommitOffer, OfferRole};
 pub use peer::{PeerCommand, PeerConnectionId, PeerDisconnect, PeerEvent};
 pub use registry::{RegistryRequest, RegistryResponse};

@@ -6,7 +6,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::FormatLevel;
+use stentor_engine::FormatChange;
 use stentor_entity_core::protocol::groups::KeepRestriction;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
@@ -38,7 +38,7 @@ pub struct Unrestrict {
 impl Operation for Unrestrict {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.unrestrict", AdminRole::Administer, OperationEffect::Changes)
-            .level(FormatLevel::NEWEST)
+            .waits_for(FormatChange::KeptRestrictions)
             .long_running()
             .large_input();
     type Output = AccountBatchReport;

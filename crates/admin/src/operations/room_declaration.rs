@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::{EntityKey, FormatChange, FormatLevel};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::declarations::{
     DeclaredPerson, RoomDeclaration, RoomDeclared, UserCreatedPolicy,
@@ -114,7 +114,7 @@ impl Set {
     /// Below format level 8, no room knows its creator.
     fn policy(&self, level: FormatLevel) -> UserCreatedPolicy {
         match self.if_user_created {
-            None if level >= FormatLevel::NEWEST && !self.is_only_removal() => {
+            None if level.allows(FormatChange::RoomCreators) && !self.is_only_removal() => {
                 UserCreatedPolicy::RefuseUnnamed
             }
             None | Some(UserRoomAction::Keep) => UserCreatedPolicy::Keep,

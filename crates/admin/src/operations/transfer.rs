@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, EntityKey, FormatLevel, QueryResult, StoreQuery};
+use stentor_engine::{EntityCommand, EntityKey, FormatChange, QueryResult, StoreQuery};
 use stentor_entity_core::groups::GroupImport;
 use stentor_entity_core::transfer::{
     export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
@@ -147,7 +147,7 @@ impl Operation for Describe {
                 .collect(),
             mechanisms: mechanisms.map(Into::into).collect(),
             adapts_mechanisms: settings.mechanisms.is_empty()
-                && context.administration.level() >= RecordKeyless::METADATA.level,
+                && context.administration.level().allows(FormatChange::KeylessMechanisms),
             contacts_max: hosts.limits.roster_items_max,
             waiting_max: hosts.limits.offline_messages_max,
             waiting_bytes_max: hosts.limits.offline_bytes_max,
@@ -254,7 +254,7 @@ pub struct RecordKeyless {
 impl Operation for RecordKeyless {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.keyless", AdminRole::Administer, OperationEffect::Changes)
-            .level(FormatLevel::NEWEST)
+            .waits_for(FormatChange::KeylessMechanisms)
             .local_only()
             .part_of("import");
     type Output = ();

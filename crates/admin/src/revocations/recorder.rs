@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
-use stentor_engine::{EntityKey, FormatLevel, LogId, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, FormatChange, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{AccessChangeNotice, DeviceRevocationNotice, RoomBanNotice};
 use stentor_entity_core::registry::{self, RegistryRequest};
@@ -164,8 +164,8 @@ impl AdminContext {
 
     async fn append_waiting(&self) -> OperationResult<()> {
         let waiting = &self.revocations.waiting;
-        // The log's entity might be on a member of 0.5.0.
-        if self.cluster.is_some() && self.administration.level() < FormatLevel::NEWEST {
+        // The log's entity might be on a member of the previous release.
+        if self.cluster.is_some() && !self.administration.level().allows(FormatChange::RevocationLog) {
             waiting.lock().clear();
         }
         loop {

@@ -7,7 +7,7 @@ use crate::protocol::groups::{GroupMembership, GroupUpdate};
 use crate::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use stentor_engine::{FormatLevel, QueryResult};
+use stentor_engine::{FormatChange, FormatLevel, QueryResult};
 
 /// The groups of an account, and its restriction.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -117,7 +117,7 @@ impl GroupMemberships {
             self.keeps_restriction = false;
         }
         let is_lost = given == RestrictionScope::None && !update.is_restriction_lifted;
-        if is_lost && self.scope() < scope_before && level >= FormatLevel::NEWEST {
+        if is_lost && self.scope() < scope_before && level.allows(FormatChange::KeptRestrictions) {
             self.keeps_restriction = true;
         }
         before

@@ -11,7 +11,7 @@ use crate::protocol::groups::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
-use stentor_engine::{Effects, EntityKey, FormatLevel, Now};
+use stentor_engine::{Effects, EntityKey, FormatChange, FormatLevel, Now};
 use stentor_xmpp::BareJid;
 
 /// Milliseconds after which an update without a response is sent again.
@@ -160,7 +160,8 @@ impl LoadedGroup {
             name: head.name.clone(),
             room: if has_room { room.map(BareJid::to_string) } else { None },
             is_restricted: head.is_restricted,
-            is_automatic: member.is_automatic || head.has_everybody && context.level >= FormatLevel::NEWEST,
+            is_automatic: member.is_automatic
+                || head.has_everybody && context.level.allows(FormatChange::AutomaticMemberships),
         });
         let mut update = GroupUpdate {
             id: self.id.clone(),

@@ -8,7 +8,7 @@ use super::records::{
 use super::{CONTACTS_MAX, MEMBERS_MAX};
 use crate::stored;
 use std::collections::BTreeSet;
-use stentor_engine::{Effects, FormatLevel};
+use stentor_engine::{Effects, FormatChange, FormatLevel};
 
 #[derive(Debug)]
 pub(super) struct LoadedGroup {
@@ -205,7 +205,7 @@ impl GroupDraft<'_> {
             }
             GroupEdit::WithFlags(flags, edit) => {
                 self.apply(GroupChange { edit: *edit, ..change }, level);
-                if level >= FormatLevel::NEWEST {
+                if level.allows(FormatChange::EndedGroupFlags) {
                     self.record_ending_flags(flags);
                 }
                 let head = self.head();

@@ -2,7 +2,7 @@
 //! stored with the account. Only then are the existing accounts listed, so none is missed.
 
 use futures_util::future::try_join_all;
-use stentor_engine::FormatLevel;
+use stentor_engine::FormatChange;
 use stentor_entity_core::HostRules;
 use stentor_entity_core::account_model::RestrictionScope;
 use stentor_entity_core::groups::{GroupEdit, GroupMemberState, MEMBERS_MAX, NewGroupMember};
@@ -59,7 +59,7 @@ impl JobContext {
         group: &BareJid,
         accounts: &[&BareJid],
     ) -> ControlResult<Vec<NewGroupMember>> {
-        let can_exclude = self.administration.level() >= FormatLevel::NEWEST;
+        let can_exclude = self.administration.level().allows(FormatChange::AutomaticMemberships);
         let resolved = self.resolve_members(group, accounts).await?;
         let memberships =
             try_join_all(accounts.iter().map(|account| self.group_memberships(account))).await?;

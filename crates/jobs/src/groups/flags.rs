@@ -1,6 +1,6 @@
 //! Sets and reads the flags of groups.
 
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::{EntityKey, FormatChange};
 use stentor_entity_core::account_model::GroupMemberships;
 use stentor_entity_core::groups::{GroupEdit, GroupFlags, GroupRecord, restriction_query};
 use stentor_xmpp::BareJid;
@@ -49,7 +49,7 @@ impl JobContext {
     /// Refuses to combine a group of everybody with a restricted one while it cannot leave restricted accounts out.
     async fn check_level_for_flags(&self, group: &BareJid, flags: GroupFlags) -> ControlResult<()> {
         let what = "a group of everybody beside a restricted group";
-        let Err(error) = self.administration.level().require(FormatLevel::NEWEST, what) else {
+        let Err(error) = self.administration.level().require(FormatChange::AutomaticMemberships, what) else {
             return Ok(());
         };
         let is_counterpart = |head: &GroupRecord| {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
-use stentor_engine::FormatLevel;
+use stentor_engine::FormatChange;
 use stentor_entity_core::account_model::GroupMemberships;
 use stentor_jobs::health::summarize_names;
 use stentor_xmpp::BareJid;
@@ -67,7 +67,7 @@ impl GroupMemberPlan {
             context
                 .administration
                 .level()
-                .require(FormatLevel::NEWEST, what)
+                .require(FormatChange::KeptRestrictions, what)
                 .map_err(ControlError::not_configured)?;
         }
         let beginning =

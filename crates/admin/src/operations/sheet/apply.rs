@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use futures_util::future::try_join_all;
-use stentor_engine::{EntityKey, FormatLevel};
+use stentor_engine::{EntityKey, FormatChange};
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::protocol::groups::KeepRestriction;
 use stentor_entity_core::protocol::invitations::CreateInvitation;
@@ -76,7 +76,7 @@ impl SheetImport<'_> {
                     return Err(ControlError::conflict(format!("somebody has just created {}", person.jid)));
                 }
                 // A restricted group in the row takes the restriction over. Below format level 8, the plan has required one.
-                let can_keep = self.context.administration.level() >= FormatLevel::NEWEST;
+                let can_keep = self.context.administration.level().allows(FormatChange::KeptRestrictions);
                 if can_keep && person.current.is_some_and(CurrentPerson::has_restricted_invitation) {
                     self.context.send_request(&person.jid, KeepRestriction { is_kept: true }).await?;
                 }

@@ -10,7 +10,7 @@ use crate::room::{Room, RoomFact, RoomMemberTable, RoomTimer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stentor_engine::{
-    CommandReply, Effects, EntityCommand, FormatLevel, LOG, LogId, LogRow, Now, QueryResult, StoreQuery,
+    CommandReply, Effects, EntityCommand, FormatChange, LOG, LogId, LogRow, Now, QueryResult, StoreQuery,
     StoreWrite, StoredRecord,
 };
 use stentor_entity_core::archive::{ArchiveIdCipher, ID_KEY_RECORD};
@@ -177,7 +177,7 @@ impl Room {
         self.delivery.begin_at(now.unix);
         self.occupant_id_key = OccupantIdKey::new(&self.hosts.seed, &self.jid, now.unix);
         self.creator = match owner {
-            Some(user) if is_user_created && self.hosts.level >= FormatLevel::NEWEST => {
+            Some(user) if is_user_created && self.hosts.level.allows(FormatChange::RoomCreators) => {
                 Some(self.occupant_id_key.occupant_id(user).to_string().into())
             }
             _ => None,
