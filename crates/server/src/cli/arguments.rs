@@ -283,8 +283,8 @@ pub enum StoreCommand {
     Check,
     /// Raise the store of a stopped cluster to the format level that this version needs
     ///
-    /// Use it after an upgrade from 0.1.0 or earlier, once all cluster members are stopped. Those versions cannot run
-    /// afterwards. A single server does this by itself when it starts.
+    /// Use it if a cluster skips a release, or has not finished its last upgrade. Stop all cluster members first. Only
+    /// this release and the previous one can run afterwards. A single server does this by itself when it starts.
     Upgrade {
         /// Do not ask for confirmation
         #[arg(long, short)]

@@ -48,9 +48,11 @@ pub(crate) enum ServeError {
     /// The cluster's store has a level at which this program does not run.
     #[error(
         "cluster: its store has format level {0}, but this version needs level {needed}. Nothing was changed. To \
-         upgrade without downtime, install version 0.2.0 on one server after another, run `stentor cluster upgrade \
-         finish`, and then install this version. Otherwise stop all cluster members, and run `stentor store upgrade`",
-        needed = FormatLevel::PREVIOUS
+         upgrade without downtime, install each release up to {release} in turn, on one server after another, and run \
+         `stentor cluster upgrade finish` after each. Then install this version. Otherwise stop all cluster members, \
+         and run `stentor store upgrade`",
+        needed = FormatLevel::PREVIOUS,
+        release = FormatLevel::PREVIOUS_RELEASE
     )]
     OldCluster(FormatLevel),
     /// An old store cannot be raised.
@@ -194,4 +196,16 @@ pub(crate) struct UnusableFileError {
 
 pub(crate) fn unusable_file(path: &Path, reason: impl ToString) -> UnusableFileError {
     UnusableFileError { path: path.display().to_string(), reason: reason.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_cluster_is_led_to_the_previous_release() {
+        let message = ServeError::OldCluster(FormatLevel::new(5)).to_string();
+        let releases: Vec<&str> = message.split(' ').filter(|word| word.matches('.').count() == 2).collect();
+        assert_eq!(releases, [FormatLevel::PREVIOUS_RELEASE], "{message}");
+    }
 }
