@@ -270,8 +270,7 @@ pub enum ToSession {
     Attached {
         /// The number of the attachment. Outbound stanzas are counted from 1 again.
         attachment: u64,
-        /// The store counts the inbound stanzas up to this number as handled. This is no confirmation, although sessions of
-        /// 0.3.0 take it for one.
+        /// The store counts the inbound stanzas up to this number as handled. This is no confirmation.
         inbound: u64,
     },
     /// The state of the resource has changed. The session keeps it for [`FromSession::Attach`].

@@ -143,10 +143,10 @@ impl SessionHandover {
     }
 
     /// Removes the times at which the unacknowledged stanzas were sent, and returns them. They are empty in a handover
-    /// from a user, or from a session of 0.3.0.
+    /// from a user.
     pub fn take_send_times(&mut self) -> Vec<u64> {
         let Some(value) = self.snapshot.properties.take(SEND_TIMES_PROPERTY) else { return Vec::new() };
-        // A user of 0.3.0 passes the property on, also when it is about stanzas that were acknowledged since.
+        // The times only fit the stanzas while the count of acknowledged ones is the same.
         let times = value.strip_prefix(&format!("{}:", self.acknowledged)).unwrap_or_default();
         times.split(' ').map_while(|time| time.parse().ok()).collect()
     }

@@ -52,8 +52,6 @@ pub(crate) enum AccountFact<'a> {
     SurvivorsKnown,
     /// A client has left a room, or was removed from it.
     OccupantSessionEnded,
-    /// A client's nickname in a room has changed.
-    OccupantRenamed,
     /// Contacts were sent a client's first presence, or its last.
     PresenceBroadcast(&'a Stanza),
     /// This client is available, and its presence was handled.

@@ -254,13 +254,8 @@ pub(super) fn call_and_print<O: Operation>(
     mut operation: O,
     option: fn(&mut O) -> &mut bool,
 ) -> Result<(), CliError> {
-    if !cli_session.output.is_json && !*option(&mut operation) {
+    if !cli_session.output.is_json {
         *option(&mut operation) = true;
-        if let Ok(output) = cli_session.call(&operation) {
-            return cli_session.output.print(&output, |output| operation.format_output(output));
-        }
-        // A server of 0.4.0 does not know the option. Any other error comes again.
-        *option(&mut operation) = false;
     }
     cli_session.call_and_print(&operation).map(drop)
 }

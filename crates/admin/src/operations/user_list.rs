@@ -376,7 +376,7 @@ pub struct UserDetails {
 pub struct DisabledEntry {
     /// The seconds since it was disabled.
     pub age_seconds: u64,
-    /// Whether the person has left, is suspended or is banned: the gravest cause. A server of 0.4.0 omits it.
+    /// Whether the person has left, is suspended or is banned: the gravest cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
     /// The reason, if one was given.

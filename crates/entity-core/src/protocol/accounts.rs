@@ -74,15 +74,11 @@ elements! { "urn:stentor:clients:1";
     RestoreAccount = "restore" -> () {}
     /// Erases the account, if its pending deletion has this time.
     EraseTrashedAccount = "erase-trashed" -> () { erase_at: u64 = "erase-at" }
-    /// Asks whether the account is disabled. Only a member of 0.4.0 sends it.
-    GetAccountState = "state" -> AccountState {}
-    /// Since when the account is disabled, in milliseconds since 1970 UTC, and why.
-    AccountState = "state" { disabled: Option<u64>, reason: Option<Box<str>> }
 }
 
 one_of! {
     /// A request about an account's access.
-    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableIfAllowed, LogOutEverywhere, TrashAccount, RestoreAccount, GetAccountState
+    pub AccessRequest: DeviceLogin, RecordBoundResource, BeginSession, ListDevices, RemoveDevice, DisableAccount, EnableAccount, EnableIfAllowed, LogOutEverywhere, TrashAccount, RestoreAccount
 }
 
 elements! { "urn:stentor:reset:1";

@@ -3,7 +3,7 @@
 //!
 //! A member keeps the last response of each other one, so that a health check waits for no link. While all agree, it asks
 //! one of them at each interval, so the cost does not grow with the cluster. A member that reloads its settings, or finds
-//! a difference, makes all others ask it. A member of 0.3.0 does not respond to the request, and is left out.
+//! a difference, makes all others ask it.
 
 mod alerts;
 mod upload_folder;
@@ -110,8 +110,7 @@ pub(crate) struct ComparisonResponse {
     time: u64,
     /// `None` if they are the expected ones.
     settings: Option<SharedSettings>,
-    /// The folder of uploads. 0.4.0 sends none.
-    #[serde(default)]
+    /// The folder of uploads, if it has one.
     upload_folder: Option<UploadFolder>,
 }
 

@@ -23,6 +23,15 @@ impl super::Scenario {
         );
     }
 
+    /// The JSON of a record, which must exist. `location` has its collection and key.
+    pub fn stored_record(&self, owner: &str, location: (&'static str, &str)) -> Value {
+        let query = StoreQuery::Record { collection: Collection(location.0), key: location.1.into() };
+        match self.memory.query(&key(owner), &query) {
+            QueryResult::Record(Some(record)) => serde_json::from_slice(&record.value).unwrap(),
+            query_result => panic!("{query_result:?}"),
+        }
+    }
+
     /// Turns the records of a collection into those of an earlier version. `change` returns false to delete a record.
     pub fn rewrites_records(
         &mut self,

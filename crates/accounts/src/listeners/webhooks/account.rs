@@ -97,8 +97,6 @@ impl AccountListener for AccountWebhooks {
                 account.emit_for_lost_client(message, room);
             }
             AccountFact::OccupantSessionEnded | AccountFact::ClientEnded(_) => account.on_session_ended(),
-            // A room on a member of release 0.2.0 tells the client's own messages by the stored nickname.
-            AccountFact::OccupantRenamed => account.store_positions(),
             AccountFact::ClientDetached { client, is_closed: false } => account.emit_unacked_in_rooms(client),
             _ => {}
         }

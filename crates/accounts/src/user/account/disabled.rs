@@ -12,7 +12,7 @@ use stentor_entity_core::account_model::{
     DISABLED, DisableCause, DisabledBy, DisabledRecord, Disabling, ExternalIdentity,
 };
 use stentor_entity_core::groups::GroupMemberState;
-use stentor_entity_core::protocol::accounts::{AccessChangeNotice, AccountState, EnableIfAllowed};
+use stentor_entity_core::protocol::accounts::{AccessChangeNotice, EnableIfAllowed};
 use stentor_entity_core::state::stored;
 use stentor_xmpp::{StanzaCondition, StanzaError, StreamCondition, StreamError};
 
@@ -148,11 +148,4 @@ pub(super) fn put_remaining(user: &mut User, now: Now, remaining: DisabledRecord
         user.set_disabled(now, Some(remaining), effects);
     }
     user.report_access(&AccessChangeNotice {}, effects);
-}
-
-/// The response that says whether the account is disabled.
-pub(crate) fn state(user: &User) -> AccountState {
-    let (disabled, reason) =
-        user.disabled.as_ref().map(|record| (record.since, record.gravest().reason)).unzip();
-    AccountState { disabled, reason: reason.flatten() }
 }

@@ -39,7 +39,6 @@ fn handle_request(user: &mut User, request: &IqRequest<'_>, effects: &mut Effect
         }),
         AccessRequest::RestoreAccount(_) => exclusive(trash::restore),
         AccessRequest::BeginSession(begin) => sessions::begin_session(user, &begin, effects),
-        AccessRequest::GetAccountState(_) => respond_with(&disabled::state(user)),
         AccessRequest::ListDevices(_) => with_clients(|_, _, records, _| list(records)),
         access_request => exclusive(|_, _, _| {
             with_clients(|user, request, all, effects| {

@@ -179,7 +179,6 @@ impl User {
                     resource.in_flight.on_room_created(record.address.to_bare());
                 }
             }
-            OccupantAction::Renamed => self.emit(now, AccountFact::OccupantRenamed, effects),
         }
     }
 

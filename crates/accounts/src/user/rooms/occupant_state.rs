@@ -134,8 +134,6 @@ pub(super) enum OccupantAction<'a> {
     PageReceived { has_all: bool },
     /// Reports that the join has created the room, which is locked.
     RoomCreated,
-    /// Reports that the client has another nickname.
-    Renamed,
 }
 
 use OccupantAction as Action;
@@ -217,11 +215,11 @@ impl OccupantRecord {
         }
     }
 
-    /// Takes this address. Returns whether that is a change.
-    fn set_address(&mut self, address: Option<&Jid>) -> bool {
-        let Some(address) = address.filter(|address| **address != self.address) else { return false };
-        self.address = address.clone();
-        true
+    /// Takes this address, if there is one.
+    fn set_address(&mut self, address: Option<&Jid>) {
+        if let Some(address) = address {
+            self.address.clone_from(address);
+        }
     }
 
     fn on_join(&mut self, request: &Stanza) -> Vec<Action<'static>> {
@@ -283,10 +281,9 @@ impl OccupantRecord {
         }
         let awaits_history = welcome.has_history;
         let progress = OccupantProgress { awaits_history, presence_position: welcome.presence_position };
-        let mut is_renamed = false;
         match self.state {
             Joining(_) | Rejoining(..) | Joined(_) if session == NamedSession::Current => {
-                is_renamed = self.set_address(presence.from()) && self.state.request().is_none();
+                self.set_address(presence.from());
                 self.state = Joined(progress);
                 actions.extend(is_created.then_some(Action::RoomCreated));
                 actions.push(Action::Admitted { awaits_history });
@@ -296,7 +293,6 @@ impl OccupantRecord {
             }
         }
         actions.push(Action::Deliver(presence.clone()));
-        actions.extend(is_renamed.then_some(Action::Renamed));
         actions
     }
 
@@ -345,11 +341,7 @@ impl OccupantRecord {
                 self.state = Joining(request.clone());
                 vec![Action::SetPosition(None), deliver]
             }
-            Joined(_) if is_available && is_current => match self.set_address(presence.from()) {
-                true => vec![deliver, Action::Renamed],
-                false => vec![deliver],
-            },
-            Rejoining(..) if is_available && is_current => {
+            Joined(_) | Rejoining(..) if is_available && is_current => {
                 self.set_address(presence.from());
                 vec![deliver]
             }

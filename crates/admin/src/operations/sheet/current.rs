@@ -100,7 +100,7 @@ impl CurrentPeople {
         };
         // The invitations are read first, so that somebody who uses one meanwhile is not missed.
         let mut invitations = open_invitations(context, &list.host).await?;
-        // A member of 0.4.0 keeps the expired invitation that a new one replaces.
+        // A store from 0.4.0 may still have the expired invitation that a new one has replaced.
         invitations.sort_by_key(|invitation| Reverse(invitation.ends));
         list.read_accounts(context).await?;
         list.read_members(context).await?;

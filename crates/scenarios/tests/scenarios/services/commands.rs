@@ -187,14 +187,12 @@ fn disabled_account_rejects_logins_and_keeps_offline_messages() {
     let mut scenario = Scenario::online(&[ROMEO, JULIET]);
     logs_in(&mut scenario, "phone", "orchard");
     let disable = ElementBuilder::new("disable", "urn:stentor:clients:1").attr("reason", "not paid").build();
-    let state = ElementBuilder::new("state", "urn:stentor:clients:1").build();
     operates(&mut scenario, "romeo@a.example", IqType::Set, &disable);
     assert!(scenario.take(ROMEO).contains(&"end: not-authorized".to_owned()));
     let assert_disabled = |scenario: &mut Scenario| {
         scenario.connects(ROMEO);
         scenario.assert_received(ROMEO, &["no resource: not-allowed"]);
-        let response = operates(scenario, "romeo@a.example", IqType::Get, &state).payload().unwrap();
-        assert_eq!(response.attribute("reason"), Some("not paid"));
+        assert_eq!(scenario.stored_record("romeo@a.example", ("state", "disabled"))["reason"], "not paid");
     };
     assert_disabled(&mut scenario);
     scenario.restarts();

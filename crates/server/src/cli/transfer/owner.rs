@@ -321,7 +321,6 @@ impl<'a> ImportRun<'a> {
 
     /// True for the first batch of each domain of accounts, with its rooms and nodes.
     fn begins_audit_entry(&self, owner: &TransferOwner, domain: &SourceDomain) -> bool {
-        // A server of 0.4.0 names no host.
         let host = domain.facts.host.as_deref().unwrap_or(owner.domain());
         self.audited_domains.lock().insert(host.to_owned())
     }

@@ -110,7 +110,7 @@ fn welcome_of_the_current_session_admits() {
     let presence = from_room("new", "id='j'", "");
     let input = OccupantInput::Welcome(&presence, Current, WELCOME);
     let admitted = "Joined: SetPosition Admitted Deliver";
-    let renamed = "SetPosition Admitted Deliver Renamed";
+    let renamed = "SetPosition Admitted Deliver";
     check(input, [admitted, "Leaving: SetPosition Deliver", renamed, admitted, "SetPosition Deliver"]);
     let records = after(input);
     assert_eq!(nicks(&records), ["new", "bob", "new", "new", "bob"]);
@@ -205,7 +205,7 @@ fn own_presence_confirms_a_nickname() {
         );
     }
     let input = OccupantInput::SelfPresence(&new, Current);
-    check(input, ["", "Deliver", "Deliver Renamed", "Deliver", "Deliver"]);
+    check(input, ["", "Deliver", "Deliver", "Deliver", "Deliver"]);
     assert_eq!(nicks(&after(input)), ["bob", "bob", "new", "new", "bob"]);
     for presence in [&old, &new] {
         check(OccupantInput::SelfPresence(presence, Earlier), ["Deliver"; 5]);
