@@ -66,6 +66,8 @@ pub struct AdminContext {
     pub revocations: Arc<crate::revocations::RevocationRecorder>,
     /// The accounts whose names must be indexed again.
     pub name_index: Arc<crate::NameIndexQueue>,
+    /// Held during a conversion that `cluster upgrade finish` can start too, so that this member runs it once.
+    pub conversion_lock: Arc<tokio::sync::Mutex<()>>,
     /// The rate limits and permits of callers from the network.
     pub quotas: Arc<crate::CallerQuotas>,
     /// Changing the phase stops the server.

@@ -228,6 +228,12 @@ pub const UPGRADE_FINISH_DELAY: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// How often a member checks whether an unfinished upgrade is due, and looks for older members. It reads only memory.
 pub const UPGRADE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often a member checks whether old data has to be converted. Once it is, that reads only memory.
+pub const CONVERSION_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The pause after a failed conversion, which then begins anew.
+pub const CONVERSION_RETRY_DELAY: Duration = Duration::from_secs(600);
+
 /// How long a login to the console lasts: a working day.
 pub const LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 

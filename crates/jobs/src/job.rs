@@ -102,7 +102,6 @@ impl JobContext {
             self.run_block_list_fetcher(),
             self.recheck_logins(),
             self.empty_trash(),
-            self.record_authors(),
             self.expire_messages(),
             self.clean_uploads(upload_admin),
         );

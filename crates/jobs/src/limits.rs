@@ -31,14 +31,8 @@ pub(crate) const LOG_PAGE_SIZE: u32 = 200;
 /// Items of a node that are read at once. Each may have 192 KiB.
 pub(crate) const ITEM_PAGE_SIZE: u32 = 20;
 
-/// How often a member checks whether the authors of rooms and nodes have to be recorded. Once they are, that reads nothing.
-pub(crate) const AUTHORS_INTERVAL: Duration = Duration::from_secs(10);
-
 /// Accounts that are told at once in which rooms and nodes they have written.
 pub(crate) const CONCURRENT_AUTHORS_MAX: usize = 32;
-
-/// The pause after a failed search for authors, which then begins anew.
-pub(crate) const AUTHORS_RETRY_DELAY: Duration = Duration::from_secs(600);
 
 /// The least time between two writes of the time for expiry to a database that may sleep.
 pub(crate) const EXPIRY_TIME_SLEEP: Duration = Duration::from_secs(24 * 3_600);

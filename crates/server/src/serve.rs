@@ -162,6 +162,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         quotas,
         revocations,
         name_index: Arc::default(),
+        conversion_lock: Arc::default(),
         phase: sender,
         started: Instant::now(),
     };
@@ -192,6 +193,7 @@ pub(crate) async fn serve(config: Config, source: ConfigSource, logs: LogControl
         };
         accepting.extend(ports.accept(&context, &runtime, web.as_ref())?);
         accepting.push(tokio::task::spawn_local(context.jobs.clone().run_jobs(uploads)));
+        accepting.push(tokio::task::spawn_local(context.clone().convert_old_data()));
         accepting.push(tokio::spawn(HealthMonitor::run(context.clone())));
         accepting.push(tokio::spawn(BackupScheduler::run(context.clone())));
         wiring::accept_admin(admin_ports, &context)?;

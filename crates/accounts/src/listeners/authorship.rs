@@ -1,6 +1,6 @@
 //! The rooms and nodes of this server in which the account has written, so that its export need not search them all.
 //!
-//! The job `authors` adds the records for messages and items from before format level 7. An import and `node.publish`
+//! A conversion adds the records for messages and items from before format level 7. An import and `node.publish`
 //! add their own.
 
 use crate::user::{

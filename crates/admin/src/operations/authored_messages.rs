@@ -10,6 +10,7 @@ use stentor_xmpp::BareJid;
 use super::ban::may_have_messages;
 use crate::limits::{UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
 use crate::log_pages::LogPages;
+use crate::upgrade::StoreConversion;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, Caller, ControlError, OperationResult};
 
@@ -20,7 +21,7 @@ pub(super) async fn written_in(
     scope: Option<&str>,
     account: &BareJid,
 ) -> OperationResult<Vec<EntityKey>> {
-    if !context.are_authors_recorded().await? {
+    if !context.is_converted(StoreConversion::Authors).await? {
         let mut entities = rooms_of(context, caller, scope, account).await?;
         let mut walk = EntityWalk::new(context, WalkTarget::Nodes, scope);
         while let Some(nodes) = walk.next_page().await? {

@@ -1,9 +1,9 @@
 //! Accounts that were deleted or disabled below format level 6, where groups had no dormant members. A deleted one has left
 //! its groups, and its entry in the registry names them.
 //!
-//! The end of each upgrade makes them dormant members, because a store can be raised past level 5 without that step.
+//! A conversion makes them dormant members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stentor_entity_core::groups::{GroupEdit, NewGroupMember};
 use stentor_jobs::trash::{FormerGroupMembership, TrashEntry};
@@ -13,7 +13,6 @@ use super::group_names::group_address;
 use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
 use super::user_groups::existing_group;
 use crate::limits::WALK_PAGE_SIZE;
-use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// Adds the accounts to the groups in their entries, with one change for each group. Returns the warnings.
@@ -50,26 +49,19 @@ pub(super) async fn rejoin_groups(
     Ok(warnings)
 }
 
-/// Makes the accounts that were deleted or disabled below format level 6 dormant members. It can be repeated.
-pub(super) async fn make_dormant(context: &AdminContext) -> OperationResult<()> {
-    adopt_deleted_accounts(context).await?;
-    let mut walk = EntityWalk::new(context, WalkTarget::Hosts, None);
-    while let Some(hosts) = walk.next_page().await? {
-        for domain in hosts.iter().map(|host| host.jid().domain()).filter(|domain| is_open(context, domain)) {
-            for (id, _) in context.groups(domain, None, usize::MAX).await? {
-                refresh_states(context, &group_address(&id, domain)?).await?;
-            }
+/// Makes the accounts of these open domains that were deleted or disabled below format level 6 dormant members. It can be
+/// repeated.
+pub(crate) async fn make_dormant(context: &AdminContext, domains: &BTreeSet<String>) -> OperationResult<()> {
+    adopt_deleted_accounts(context, domains).await?;
+    for domain in domains {
+        for (id, _) in context.groups(domain, None, usize::MAX).await? {
+            refresh_states(context, &group_address(&id, domain)?).await?;
         }
     }
     Ok(())
 }
 
-/// The groups of a domain that is not open cannot be changed. Its deleted accounts rejoin them when they are restored.
-fn is_open(context: &AdminContext, domain: &str) -> bool {
-    context.require_served(domain).is_ok() && context.require_open(domain).is_ok()
-}
-
-async fn adopt_deleted_accounts(context: &AdminContext) -> OperationResult<()> {
+async fn adopt_deleted_accounts(context: &AdminContext, domains: &BTreeSet<String>) -> OperationResult<()> {
     let mut position = None;
     loop {
         let (page, next) = context.trash_entries(None, position.as_deref(), WALK_PAGE_SIZE).await?;
@@ -77,7 +69,7 @@ async fn adopt_deleted_accounts(context: &AdminContext) -> OperationResult<()> {
         for entry in page.into_iter().filter(|entry| !entry.groups.is_empty()) {
             let account = BareJid::parse(&entry.jid).map_err(ControlError::internal)?;
             let deletion = context.pending_deletion(&account).await?;
-            if is_open(context, account.domain())
+            if domains.contains(account.domain())
                 && deletion.is_some_and(|deletion| deletion.erase_at == entry.erase_at)
             {
                 entries.insert(account, entry);

@@ -26,7 +26,7 @@ pub mod domains;
 pub mod enabling;
 mod erasure;
 pub mod files;
-mod former_memberships;
+pub(crate) mod former_memberships;
 pub mod group_batches;
 pub mod group_list;
 pub mod group_moves;

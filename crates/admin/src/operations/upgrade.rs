@@ -154,15 +154,15 @@ impl Operation for Finish {
                 |silent| {
                     let message = format!(
                         "the format level is raised, but {silent} did not respond; cluster members \
-                         switch to the new level automatically. Run the command again to update the groups"
+                         switch to the new level automatically. Run the command again to convert old data"
                     );
                     ControlError::new(ControlErrorKind::TimedOut, message)
                 },
             )?;
         }
-        super::former_memberships::make_dormant(context).await.map_err(|error| {
+        context.run_enabled_conversions().await.map_err(|error| {
             let message = format!(
-                "the format level is raised, but not all groups are updated: {error}. Run the command again"
+                "the format level is raised, but not all old data is converted: {error}. Run the command again"
             );
             ControlError { message, ..error }
         })?;

@@ -1,5 +1,6 @@
 //! The format level in a cluster. One member raises it in the store, and the others follow.
 
+mod conversions;
 mod job;
 
 use stentor_engine::FormatLevel;
@@ -9,6 +10,8 @@ use stentor_runtime::cluster::ClusterHandle;
 use tokio::time::sleep;
 
 use crate::limits::{LEVEL_CHANGE_TIMEOUT, LEVEL_RETRY_DELAY};
+
+pub(crate) use conversions::StoreConversion;
 
 /// Follows the store's level until it is the newest. The routing table gets a new version when the level rises.
 pub async fn follow_format_level(runtime_handle: RuntimeHandle, cluster: Option<ClusterHandle>) {

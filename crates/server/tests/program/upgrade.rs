@@ -20,6 +20,8 @@ const PREVIOUS: u8 = 7;
 const NEWEST: u8 = 8;
 const STATUS: [&str; 3] = ["cluster", "upgrade", "status"];
 const FINISH: [&str; 3] = ["cluster", "upgrade", "finish"];
+/// The key of the record that the conversion of groups has ended.
+const GROUPS_CONVERTED: &str = "group-members";
 const NO_BACKUPS: &str = "backups.enabled = false";
 const ADD_DOMAIN: [&str; 3] = ["domain", "create", "s.example"];
 
@@ -65,6 +67,7 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
         server.run_json(command);
     }
     let before = has_level(&server, PREVIOUS);
+    assert!(!before.contains(GROUPS_CONVERTED), "the step waits for the level");
 
     let mut client = TestClient::online(&server, address("upgrade"), "new@example.org/a");
     for _ in 0..2 {
@@ -72,7 +75,7 @@ fn old_store_is_raised_at_the_start_and_then_waits_for_finish() {
     }
     client.sync();
     let server = server.kill_and_restart();
-    has_level(&server, NEWEST);
+    assert!(has_level(&server, NEWEST).contains(GROUPS_CONVERTED), "the end of the step is recorded");
 
     let backup = server.folder().join("before");
     fs::write(&backup, before).unwrap();
