@@ -4,18 +4,18 @@
 use std::io::Read as _;
 
 use serde_json::{Map, Value};
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 
 use crate::limits::{INPUT_DEPTH_MAX, INPUT_VALUES_MAX};
 use crate::{ControlError, OperationResult};
 
-/// The fields in a body, which may have a byte-order mark or be in UTF-16. An empty one has none.
+/// The fields in a body, which may have a byte-order mark, also that of UTF-16. An empty one has none.
 pub(crate) fn read(body: &[u8]) -> OperationResult<Map<String, Value>> {
     let no_json = |error: &dyn std::error::Error| {
         ControlError::bad_request(format!("the body is not valid JSON: {error}"))
     };
     let mut text = Vec::with_capacity(body.len());
-    TextReader::new(body).read_to_end(&mut text).map_err(|error| no_json(&error))?;
+    text_reader(body).read_to_end(&mut text).map_err(|error| no_json(&error))?;
     if text.is_empty() {
         return Ok(Map::new());
     }

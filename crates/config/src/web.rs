@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 use stentor_net::TrustedProxy;
 
 use super::certificate::FileChecker;
@@ -192,7 +192,7 @@ fn image_type(bytes: &[u8]) -> Option<&'static str> {
         [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some("image/webp"),
         _ => {
             let mut text = Vec::new();
-            TextReader::new(bytes).read_to_end(&mut text).ok()?;
+            text_reader(bytes).read_to_end(&mut text).ok()?;
             String::from_utf8_lossy(&text).contains("<svg").then_some("image/svg+xml")
         }
     }

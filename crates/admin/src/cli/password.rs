@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 use stentor_runtime::PASSWORD_LENGTH_RECOMMENDED;
 use stentor_xmpp::{BareJid, prepare_password};
 
@@ -33,7 +33,7 @@ pub(super) fn read(
         );
         password.clone()
     } else if arguments.password_stdin || !stdin.is_terminal() {
-        line(&mut BufReader::new(TextReader::new(stdin.lock())))?
+        line(&mut BufReader::new(text_reader(stdin.lock())))?
     } else {
         prompt_twice(jid)?
     };
@@ -50,7 +50,7 @@ pub(super) fn read(
 pub(super) fn read_unvalidated(arguments: &PasswordInput, jid: &BareJid) -> Result<PasswordInput, CliError> {
     let stdin = io::stdin();
     let password = if arguments.password_stdin {
-        Some(line(&mut BufReader::new(TextReader::new(stdin.lock())))?)
+        Some(line(&mut BufReader::new(text_reader(stdin.lock())))?)
     } else if arguments.is_missing() && stdin.is_terminal() {
         Some(prompt_hidden(
             &format!("Password or token of {jid} (leave empty to skip): "),

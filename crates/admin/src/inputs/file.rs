@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 
 use crate::ControlErrorKind;
 use crate::cli::CliError;
@@ -29,7 +29,7 @@ pub struct TextFile {
 }
 
 impl TextFile {
-    /// Reads the file that the command line names. It may have a byte-order mark, or be in UTF-16.
+    /// Reads the file that the command line names. It may have a byte-order mark, also that of UTF-16.
     ///
     /// # Errors
     /// It cannot be read, is too large, or is no text.
@@ -42,7 +42,7 @@ impl TextFile {
             false => Box::new(File::open(&self.path).map_err(unreadable)?),
         };
         let mut bytes = Vec::new();
-        TextReader::new(file)
+        text_reader(file)
             .take(LARGE_INPUT_BYTES_MAX as u64 + 1)
             .read_to_end(&mut bytes)
             .map_err(unreadable)?;
@@ -60,7 +60,7 @@ impl TextFile {
                 &"is not in UTF-8: save it as UTF-8 (in a spreadsheet, as \"CSV UTF-8\")",
             )
         };
-        self.text = String::from_utf8(bytes).map_err(no_text)?;
+        self.text = String::from_utf8(bytes).map_err(no_text)?.replace("\r\n", "\n");
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use stentor_admin::cli::{CliError, CliOutput, plural};
 use stentor_admin::socket::ControlClient;
 use stentor_config::{Config, StoreEngine};
 use stentor_engine::ClusterMemberId;
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 use stentor_store::{
     LaneId, OwnerList, PreparedRestore, RestoreError, RestoreSummary, Store, StoreBackend, StoreError,
     StoreSecret,
@@ -90,7 +90,7 @@ fn restore_store(config: &Config, path: &Path, output: &CliOutput) -> Result<(St
     let total = if path == Path::new("-") { None } else { path.metadata().ok().map(|file| file.len()) };
     let progress = ByteProgress { verb: "read", bytes: &|| count.load(Ordering::Relaxed), total };
     let input = decompressed(CountingIo(file, &count)).map_err(|error| CliError::for_file(path, &error))?;
-    let input = BufReader::new(TextReader::new(input));
+    let input = BufReader::new(text_reader(input));
     let (location, imported) = match config.store.embedded() {
         Some(store) => {
             if let Some(parent) = config.store.path.parent() {

@@ -7,7 +7,7 @@ use std::path::Path;
 use stentor_admin::backups::decompressed;
 use stentor_admin::cli::{CliError, CliOutput, plural, write};
 use stentor_admin::undone::{LaterSanctions, RepeatCommand};
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 
 use super::restore::restore_failure;
 use super::restore_folder;
@@ -35,7 +35,7 @@ fn open(path: &Path) -> Result<impl BufRead, CliError> {
     let file = if path.is_dir() { restore_folder::open(path)?.store_file() } else { path.to_owned() };
     let input =
         File::open(&file).and_then(decompressed).map_err(|error| CliError::for_file(&file, &error))?;
-    Ok(BufReader::new(TextReader::new(input)))
+    Ok(BufReader::new(text_reader(input)))
 }
 
 /// A command as a line for `sh`. Addresses and reasons are people's texts, so they are quoted. A reason loses its control

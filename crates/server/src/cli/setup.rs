@@ -15,7 +15,7 @@ use stentor_admin::cli::{CliError, CliOutput, CliSession};
 use stentor_admin::operations::certificates::{CertificateEntry, Renew, ShowCertificate};
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_config::Config;
-use stentor_files::TextReader;
+use stentor_files::text_reader;
 use toml_edit::{Array, DocumentMut, Item, TomlError, Value};
 
 use super::arguments::SetupArguments;
@@ -92,8 +92,9 @@ pub(super) fn run(
 /// Writes the secrets and the configuration files, after all checks. Returns the new configuration.
 fn write_files(arguments: &SetupArguments, path: &Path, before: &Config) -> Result<Config, CliError> {
     let old = File::open(path)
-        .map(TextReader::new)
+        .map(text_reader)
         .and_then(io::read_to_string)
+        .map(|text| text.replace("\r\n", "\n"))
         .map_err(|error| CliError::for_file(path, &error))?;
     let text = edit_config(&old, before, arguments).map_err(to_failure)?;
     let config = Config::parse(path, &text, &[])?.config;
