@@ -21,21 +21,6 @@ pub enum SourceLocation {
     Environment(String),
 }
 
-impl SourceLocation {
-    /// The line of the file.
-    pub(super) fn line(&self) -> Option<usize> {
-        match self {
-            Self::File { line, .. } => Some(*line),
-            Self::Whole | Self::Environment(_) => None,
-        }
-    }
-
-    /// True if both locations are on one line of the file.
-    pub(super) fn is_on_same_line(&self, other: &Self) -> bool {
-        self.line().is_some() && self.line() == other.line()
-    }
-}
-
 /// The severity of a diagnostic, which decides whether the server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

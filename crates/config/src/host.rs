@@ -397,9 +397,7 @@ impl ValueRule<Vec<HostConfig>> for HostListRule {
             let host: Option<HostConfig> =
                 reader.within(&index.to_string(), |reader| SectionRule.read(item, reader));
             let Some(mut host) = host else { continue };
-            if !reader.is_partial {
-                host.set_default_file_names(item);
-            }
+            host.set_default_file_names(item);
             reader.within(&index.to_string(), |reader| host.check_archive(item, reader));
             reader.within(&index.to_string(), |reader| host.apply_provider_constraints(item, reader));
             if hosts.iter().any(|other| other.domain == host.domain) && !host.domain.is_empty() {

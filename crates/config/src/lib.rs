@@ -1,8 +1,9 @@
 //! The configuration: one TOML file, values from the environment that replace those of the file, and a struct for
 //! each component.
 //!
-//! All errors are reported at once, with their locations and the allowed values. Each setting is one entry in its
-//! component's table (`SETTINGS`): key, rule, and whether a reload applies it.
+//! All errors are reported at once, with their locations and the allowed values. Invalid TOML gets only the parser's
+//! first error. Each setting is one entry in its component's table (`SETTINGS`): key, rule, and whether a reload
+//! applies it.
 
 mod access_key;
 mod acme;
@@ -41,7 +42,6 @@ mod named_sections;
 mod profile;
 mod pubsub_domains;
 mod push_app;
-mod repair;
 mod rule;
 mod runtime;
 mod s3;

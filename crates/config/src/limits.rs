@@ -3,9 +3,6 @@
 /// The largest configuration file. This is enough for a thousand hosts.
 pub const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// Errors of syntax that are listed. A file with more is in another language, and the rest would hide that.
-pub(crate) const SYNTAX_ERRORS_MAX: usize = 10;
-
 /// The largest file of certificates or keys. A chain has a few KB, and a bundle of all public CAs 250 KB.
 pub const PEM_BYTES_MAX: u64 = 1 << 20;
 

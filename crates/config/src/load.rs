@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::diagnostic::{ConfigDiagnostic, ConfigDiagnostics, DiagnosticSeverity, SourceLocation};
-use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX, SYNTAX_ERRORS_MAX};
+use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
 use super::setting::ConfigReader;
 use super::tree::ConfigTable;
 use super::{
@@ -56,7 +56,7 @@ impl Config {
     ) -> Result<(LoadedConfig, ConfigTable), ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (mut config, mut diagnostics, root) = read(path, &text, environment);
+        let (mut config, mut diagnostics, root) = read(path, &text, parse_toml(path, &text)?, environment);
         diagnostics.extend(script::load(&mut config, &root));
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
@@ -123,7 +123,9 @@ impl Config {
     ) -> Result<(PathBuf, ConfigDiagnostics), ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (config, diagnostics, _) = read(path, &text, environment);
+        let (root, syntax_error) = tree::parse(&text);
+        let (config, diagnostics, _) = read(path, &text, root, environment);
+        let diagnostics = syntax_error.map_or(diagnostics, |error| vec![error]);
         Ok((config.control.socket, ConfigDiagnostics::new(path, diagnostics)))
     }
 
@@ -133,7 +135,7 @@ impl Config {
         text: &str,
         environment: &[(String, String)],
     ) -> Result<LoadedConfig, ConfigError> {
-        let (config, diagnostics, _) = read(path, text, environment);
+        let (config, diagnostics, _) = read(path, text, parse_toml(path, text)?, environment);
         finish(path, config, diagnostics)
     }
 }
@@ -145,18 +147,22 @@ fn read_file(path: &Path) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&text.bytes).into_owned())
 }
 
-/// Returns the configuration, its diagnostics, and the tree from which it was read.
+/// Parses the file's text. Invalid TOML ends the checks, because its settings would only be guessed.
+fn parse_toml(path: &Path, text: &str) -> Result<ConfigTable, ConfigError> {
+    match tree::parse(text) {
+        (root, None) => Ok(root),
+        (_, Some(error)) => Err(ConfigError::Invalid(ConfigDiagnostics::new(path, vec![error]))),
+    }
+}
+
+/// Returns the configuration, its diagnostics, and the tree with the values of the environment.
 fn read(
     path: &Path,
     text: &str,
+    mut root: ConfigTable,
     environment: &[(String, String)],
 ) -> (Config, Vec<ConfigDiagnostic>, ConfigTable) {
     let mut reader = ConfigReader::default();
-    let mut root = tree::parse(text, &mut reader.diagnostics);
-    let summary = summarize_syntax_errors(&reader.diagnostics);
-    let broken: Vec<SourceLocation> =
-        reader.diagnostics.iter().map(|diagnostic| diagnostic.location.clone()).collect();
-    reader.is_partial = !broken.is_empty();
     tree::apply_environment(&mut root, environment, &mut reader.diagnostics);
     misnamed_variables::check(environment, &mut reader.diagnostics);
     let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
@@ -164,51 +170,18 @@ fn read(
     webhook::correct_generated_version(&mut config, &root, text);
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
-    if !reader.is_partial {
-        listeners::adapt_defaults(&mut config, &root, &mut reader);
-        listeners::check_proxied(&config, &root, &mut reader);
-        listen::check(&config, &root, &mut reader);
-        components::check(&config, &root, &mut reader);
-        webhook::check(&config, &root, &mut reader);
-        store::check(&config, &root, &mut reader);
-        s3::check(&config, &root, &mut reader);
-        backups::check(&mut config, &root, &mut reader);
-        acme::check(&config, &root, &mut reader);
-        cluster::check(&config, &root, &mut reader);
-    }
-    if reader.is_partial {
-        // Other errors on a broken line are only caused by its repair.
-        let syntax = broken.len();
-        let mut index = 0;
-        reader.diagnostics.retain(|diagnostic| {
-            index += 1;
-            index <= syntax || !broken.iter().any(|location| location.is_on_same_line(&diagnostic.location))
-        });
-    }
+    listeners::adapt_defaults(&mut config, &root, &mut reader);
+    listeners::check_proxied(&config, &root, &mut reader);
+    listen::check(&config, &root, &mut reader);
+    components::check(&config, &root, &mut reader);
+    webhook::check(&config, &root, &mut reader);
+    store::check(&config, &root, &mut reader);
+    s3::check(&config, &root, &mut reader);
+    backups::check(&mut config, &root, &mut reader);
+    acme::check(&config, &root, &mut reader);
+    cluster::check(&config, &root, &mut reader);
     encoding::check(&root, &mut reader.diagnostics);
-    (config, summary.unwrap_or(reader.diagnostics), root)
-}
-
-/// The only diagnostics for a file with too many errors of syntax: their number, and the first of them.
-fn summarize_syntax_errors(errors: &[ConfigDiagnostic]) -> Option<Vec<ConfigDiagnostic>> {
-    if errors.len() <= SYNTAX_ERRORS_MAX {
-        return None;
-    }
-    let mut listed = errors.to_vec();
-    listed.sort_by(|a, b| a.location.cmp(&b.location));
-    listed.truncate(SYNTAX_ERRORS_MAX);
-    listed.push(ConfigDiagnostic {
-        severity: DiagnosticSeverity::Error,
-        location: SourceLocation::Whole,
-        setting: String::new(),
-        message: format!(
-            "this is probably no TOML file: it has {} errors of syntax, of which the first follow. `stentor init` \
-             writes a configuration",
-            errors.len()
-        ),
-        allowed: String::new(),
-    });
-    Some(listed)
+    (config, reader.diagnostics, root)
 }
 
 /// Checks the length of the socket's path. An error is reported where the socket is named, or else where its folder is.

@@ -153,16 +153,13 @@ impl ValueRule<String> for ProviderUrlRule {
 impl HostConfig {
     /// If the host has a provider, turns registration off, and reports the settings in `written` that would bypass it.
     pub(super) fn apply_provider_constraints(&mut self, written: &ConfigNode, reader: &mut ConfigReader) {
-        if !reader.is_partial
-            && let Some(login) = written.get("login")
-        {
+        if let Some(login) = written.get("login") {
             reader.within("login", |reader| report_unused(login, reader));
         }
         if !self.login.has_provider() {
             return;
         }
         if self.login.provider == LoginProviderKind::Ldap
-            && !reader.is_partial
             && let Some(login) = written.get("login")
         {
             reader.within("login", |reader| super::ldap::check(&self.login.ldap, login, reader));

@@ -203,8 +203,6 @@ pub(super) struct ConfigReader {
     pub(super) diagnostics: Vec<ConfigDiagnostic>,
     /// The addresses to listen on that were read so far, with their settings.
     pub(super) addresses: Vec<(std::net::SocketAddr, String)>,
-    /// True if parts of the file could not be read. Then no setting can be reported as missing.
-    pub(super) is_partial: bool,
     path: Vec<String>,
 }
 
@@ -289,7 +287,7 @@ impl ConfigReader {
             });
         }
         for setting in C::SETTINGS.iter().filter(|setting| C::REQUIRED.contains(&setting.key)) {
-            if table.get(setting.key).is_none() && !self.is_partial {
+            if table.get(setting.key).is_none() {
                 self.report(location, format!("lacks {}", setting.key), setting.field.allowed());
             }
         }

@@ -6,8 +6,7 @@ use std::ops::Range;
 use toml::de::{DeTable, DeValue};
 
 use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
-use super::limits::SYNTAX_ERRORS_MAX;
-use super::{duplicates, repair};
+use super::duplicates;
 
 /// The prefix of the environment variables for settings. The setting's name follows, with two underscores between its
 /// parts: `STENTOR__LIMITS__STANZA_BYTES_MAX`, `STENTOR__HOST__0__DOMAIN`.
@@ -106,82 +105,32 @@ impl ConfigTable {
     }
 }
 
-/// Parses `text`. Every syntax error is added to `diagnostics`. The tree has everything that could be read around them.
-pub(super) fn parse(text: &str, diagnostics: &mut Vec<ConfigDiagnostic>) -> ConfigTable {
-    let (root, errors) = read(text, text);
-    if errors.is_empty() {
-        return root;
-    }
-    let (root, repair_diagnostics) = parse_repaired(text, &errors);
-    diagnostics.extend(if repair_diagnostics.is_empty() { errors } else { repair_diagnostics });
-    root
-}
-
-/// Parses the text after closing what was left open. It reports the unclosed delimiters, and not the parser's errors
-/// about them.
-fn parse_repaired(text: &str, errors: &[ConfigDiagnostic]) -> (ConfigTable, Vec<ConfigDiagnostic>) {
-    let is_open = errors.iter().any(|error| UNCLOSED.iter().any(|unclosed| error.message.contains(unclosed)));
-    let (closed, open) = if is_open { repair::close_values(text) } else { (text.to_owned(), Vec::new()) };
+/// Parses `text`. Returns all that could be read, and the first syntax error. Further ones mostly follow from that one.
+pub(super) fn parse(text: &str) -> (ConfigTable, Option<ConfigDiagnostic>) {
     let line_index = LineIndex::new(text);
-    let mut diagnostics: Vec<_> = open
-        .into_iter()
-        .map(|open| {
-            error(
-                line_index.location(&(open.offset..open.offset)),
-                open.setting,
-                open.unclosed_message.to_owned(),
-            )
-        })
-        .collect();
-    let (_, errors) = read(&closed, text);
-    let broken = errors.iter().filter_map(|error| error.location.line()).collect();
-    let (closed, headers) = repair::close_headers(&closed, &broken);
-    // A key seemed to be there twice only because the header of its table could not be read.
-    diagnostics.extend(errors.into_iter().filter(|error| {
-        error.location.line().is_some_and(|line| headers.contains(&line))
-            && !error.message.contains(DUPLICATE)
-    }));
-    let (root, errors) = read(&closed, text);
-    diagnostics.extend(errors);
-    (root, diagnostics)
+    let location = |span: Range<usize>| line_index.location(&span);
+    let (document, errors) = DeTable::parse_recoverable(text);
+    let error = errors
+        .first()
+        .map(|error| syntax_error(text, error, error.span().map_or(SourceLocation::Whole, location)));
+    (table(document.get_ref(), &location), error)
 }
-
-/// The parser's errors for a value that is not closed. The parser then takes the rest of the file for a part of the
-/// value.
-const UNCLOSED: [&str; 2] = ["unclosed array", "unclosed inline table"];
 
 /// The parser's error for a key or a table that occurs twice.
 const DUPLICATE: &str = "duplicate key";
 
-/// Reads `text`. Locations refer to `written`, whose lines begin in the same way.
-fn read(text: &str, written: &str) -> (ConfigTable, Vec<ConfigDiagnostic>) {
-    let line_index = LineIndex::new(text);
-    let written = LineIndex::new(written);
-    let location = |span: Range<usize>| written.nearest(line_index.location(&span));
-    let (document, errors) = DeTable::parse_recoverable(text);
-    let diagnostic = |found: toml::de::Error| {
-        let location = found.span().map_or(SourceLocation::Whole, location);
-        error(
-            location,
-            String::new(),
-            format!("invalid TOML: {}", found.message().trim().replace('\n', ", ")),
-        )
-    };
-    let mut errors: Vec<_> = errors.into_iter().map(diagnostic).collect();
-    // Each explanation reads the text again.
-    for error in errors.iter_mut().filter(|error| error.message.contains(DUPLICATE)).take(SYNTAX_ERRORS_MAX) {
-        if let Some(explanation) = error.location.line().and_then(|line| duplicates::explain(text, line)) {
-            error.message = format!("{}: {explanation}", error.message);
-        }
+fn syntax_error(text: &str, error: &toml::de::Error, location: SourceLocation) -> ConfigDiagnostic {
+    let mut message = format!("invalid TOML: {}", error.message().trim().replace('\n', ", "));
+    if message.contains(DUPLICATE)
+        && let SourceLocation::File { line, .. } = location
+        && let Some(explanation) = duplicates::explain(text, line)
+    {
+        message = format!("{message}: {explanation}");
     }
-    (table(document.get_ref(), &location), errors)
-}
-
-fn error(location: SourceLocation, setting: String, message: String) -> ConfigDiagnostic {
     ConfigDiagnostic {
         severity: DiagnosticSeverity::Error,
         location,
-        setting,
+        setting: String::new(),
         message,
         allowed: String::new(),
     }
@@ -351,13 +300,6 @@ impl LineIndex {
         SourceLocation::File { line, column: self.column(line, span.start) }
     }
 
-    /// The location in this text that is nearest to `location`, which is on the same line of another text.
-    fn nearest(&self, location: SourceLocation) -> SourceLocation {
-        let SourceLocation::File { line, column } = location else { return location };
-        let end = self.starts.get(line).map_or(self.length, |next| next.saturating_sub(1));
-        SourceLocation::File { line, column: column.min(self.column(line, end)) }
-    }
-
     /// The column of an offset on this line. Lines and columns count from 1, and columns count characters.
     fn column(&self, line: usize, offset: usize) -> usize {
         let start = self.starts.get(line.saturating_sub(1)).copied().unwrap_or(self.length);
@@ -383,38 +325,11 @@ mod tests {
     }
 
     #[test]
-    fn unclosed_list_is_reported_at_its_start() {
-        check(
-            "[listen]\nc2s = [\"127.0.0.1:5222\"\n[limits]\nidle_seconds=\"x\"\ndepth_maxx=3\n[[host]]\ndomain=\"a.org\"\n",
-            &[
-                "2:7: listen.c2s: the list that begins here is not closed: add the missing ]",
-                "4:14: limits.idle_seconds: is text; allowed: ",
-                "5:1: limits.depth_maxx: is not a known setting; did you mean depth_max?",
-            ],
-        );
-        check(
-            "[[host]]\ndomain = 'a.org'\n[host.contact]\nadmin = ['mailto:a@a.org',\n  'b', # both\nabuse = [\n",
-            &[
-                "4:9: host.0.contact.admin: the list that begins here is not closed: add the missing ]",
-                "5:3: host.0.contact.admin: is \"b\"; allowed: URIs",
-                "6:9: host.0.contact.abuse: the list that begins here is not closed: add the missing ]",
-            ],
-        );
-        check(
-            "[listen]\nc2s = ['127.0.0.1:5222' '[::]:5222'\n[limits\n",
-            &[
-                "2:7: listen.c2s: the list that begins here is not closed: add the missing ]",
-                "2:25: invalid TOML: missing comma",
-                "3:8: invalid TOML: unclosed table",
-            ],
-        );
-        check(
-            "[listen]\nc2s = ['127.0.0.1:5222]\n[limits]\nidle_seconds = 1\n",
-            &[
-                "2:8: listen.c2s: the string that begins here is not closed: add the missing quote",
-                "4:16: limits.idle_seconds: is 1; ",
-            ],
-        );
+    fn invalid_toml_gets_one_error() {
+        check("[listen\nc2s = \n", &["1:8: invalid TOML: unclosed table"]);
+        check("[listen]\nc2s = ['127.0.0.1:5222]\n[limits]\nidle_seconds = 1\n", &[""]);
+        let lua = "-- A comment of Lua\nmodules_enabled = {\n    \"roster\"; -- A module\n}\n".repeat(50);
+        check(&lua, &["1:"]);
     }
 
     /// If each word's column were counted from the start of the line, this would take many minutes.
@@ -422,7 +337,7 @@ mod tests {
     fn column_is_found_at_the_end_of_a_very_long_line() {
         const WORDS: usize = 200_000;
         let word = format!("'{}', ", "é".repeat(20));
-        let table = super::parse(&format!("# é\nlist = [{}1]\n", word.repeat(WORDS)), &mut Vec::new());
+        let (table, _) = super::parse(&format!("# é\nlist = [{}1]\n", word.repeat(WORDS)));
         let column = "list = [".len() + WORDS * word.chars().count() + 1;
         let last = table.get("list").and_then(|list| list.item(WORDS)).unwrap();
         assert_eq!(last.location, super::SourceLocation::File { line: 2, column });
@@ -437,31 +352,6 @@ mod tests {
         check(
             "[web]\nlisten = []\n[admin]\nlisten = []\n#listen = 1\nlisten = []\n",
             &["6:1: invalid TOML: duplicate key: listen is already set on line 4."],
-        );
-    }
-
-    #[test]
-    fn file_in_another_language_gets_few_errors() {
-        let lua = "-- A comment of Lua\nmodules_enabled = {\n    \"roster\"; -- A module\n}\n".repeat(50);
-        let mut expected = vec![" this is probably no TOML file"];
-        expected.extend([""; crate::limits::SYNTAX_ERRORS_MAX]);
-        check(&lua, &expected);
-    }
-
-    #[test]
-    fn settings_under_a_broken_header_stay_there() {
-        check("[listen\nc2s = \n", &["1:8: invalid TOML: unclosed table", "2:7: invalid TOML: "]);
-        check(
-            "[log]\nformat = 'json'\n[limits\ndepth_max = 1\nformat = 1\n",
-            &[
-                "3:8: invalid TOML: unclosed table",
-                "4:13: limits.depth_max: is 1; allowed: ",
-                "5:1: limits.format: belongs under [log]",
-            ],
-        );
-        check(
-            "data = 'd'\n[]\nc2s = 1\ndata = 'e'\n[log]\nlevel = 1\n",
-            &["2:2: invalid TOML: ", "6:1: log.level: is not a known setting; "],
         );
     }
 }
