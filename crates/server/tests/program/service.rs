@@ -20,7 +20,7 @@ fn service_manager_is_notified_of_each_state() {
     let next_notification = || {
         let mut bytes = [0; 1_024];
         let length = manager.recv(&mut bytes).expect("the server tells something");
-        String::from_utf8_lossy(&bytes[..length]).into_owned()
+        String::from_utf8_lossy(&bytes[..length]).trim_end().to_owned()
     };
 
     let mut server = ServerProcess::spawn(stentor(folder, &["serve"]).env("NOTIFY_SOCKET", &socket));
