@@ -4,6 +4,7 @@
 
 use super::drop_notices::DroppedKind;
 use super::inbox::InboxEntry;
+use super::inbox_kind::InboxEntryKind;
 use super::overflow::WAITING_MIN;
 use crate::user::User;
 use stentor_engine::{Effects, Now};
@@ -62,9 +63,9 @@ impl User {
         if !self.is_served_by_backend() {
             return false;
         }
-        let is_unarchived_marker = |entry: &InboxEntry| !entry.is_archived && entry.is_marker;
-        let is_unarchived_notice =
-            |entry: &InboxEntry| !entry.is_archived && !entry.is_marker && entry.is_server_notice;
+        let is_unarchived_marker =
+            |entry: &InboxEntry| !entry.is_archived && entry.kind == InboxEntryKind::Marker;
+        let is_unarchived_notice = |entry: &InboxEntry| !entry.is_archived && entry.kind.is_from_server();
         self.evict(
             now,
             stanza,

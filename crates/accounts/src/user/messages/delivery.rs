@@ -96,7 +96,7 @@ impl User {
             Some(name) if !waiting.is_shared && self.resources.iter().any(|other| other.name() == name) => {
                 false
             }
-            _ => resource.accepts_messages() || (waiting.is_error && resource.accepts_errors),
+            _ => resource.accepts_messages() || (waiting.kind.is_error() && resource.accepts_errors),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Received messages that are not settled: the log entries with `way='in'`.
 
 use super::absence::AbsenceWatch;
-use super::drop_notices::{DroppedKind, is_server_notice, is_state_notice};
+use super::drop_notices::DroppedKind;
 use super::durable::is_ordinary_notification;
-use super::overflow::is_marker;
+use super::inbox_kind::InboxEntryKind;
 use super::rfc_6121_delivery::DeliveryDecision;
 use super::xep_0359_stanza_ids::MucPrivateMessage;
 use crate::user::User;
@@ -87,22 +87,11 @@ pub(crate) struct InboxEntry {
     pub(super) is_device_only: bool,
     /// True if the entry waited only for streams without a connection, and so is offered to other clients.
     pub(super) is_shared: bool,
-    /// True if the entry is the error for a message that this user sent.
-    pub(crate) is_error: bool,
+    pub(super) kind: InboxEntryKind,
     /// True if the entry stays in the log after it is settled.
     pub(super) is_archived: bool,
-    /// True if the entry is only a read marker or a receipt.
-    pub(super) is_marker: bool,
-    /// True if a host, a room or a node has written the entry, and it is no notice of dropped messages.
-    pub(super) is_server_notice: bool,
-    /// True if it is a notice that makes room for a person's message ([`is_state_notice`]).
-    pub(super) is_state_notice: bool,
-    /// True if it is a [PubSub notification](is_ordinary_notification).
-    pub(super) is_notification: bool,
     /// For a notification: when its item expires, in milliseconds since 1970 UTC.
     pub(super) expires_at: Option<NonZeroU64>,
-    /// Set if the entry is the server's notice that messages of this kind were dropped.
-    notice: Option<DroppedKind>,
     /// True if the entry is watched for its recipient's absence ([`LogEntry::is_watched`]).
     has_watch: bool,
     /// For a message to oneself: the stream that brought it, and its number there.
@@ -157,13 +146,11 @@ impl Inbox {
         };
         let addressed_resource = addressed_resource.map(Into::into);
         let stream_position = entry.direction.stream_position();
-        let is_error = entry.stanza.is_error();
         let is_archived = entry.is_archived;
         let original_key = entry.original_key;
-        let notice = DroppedKind::from_notice(&entry.stanza);
-        let bytes = if notice.is_some() { 0 } else { bytes };
-        self.notices += u32::from(notice.is_some());
-        let is_notification = is_ordinary_notification(&entry.stanza);
+        let kind = InboxEntryKind::of(&entry.stanza, hosts);
+        let bytes = if kind.is_drop_notice() { 0 } else { bytes };
+        self.notices += u32::from(kind.is_drop_notice());
         let metadata = NotificationMetadata::from_stanza(&entry.stanza);
         let expires_at = metadata.and_then(|metadata| NonZeroU64::new(metadata.expires_at?));
         let inbox_entry = InboxEntry {
@@ -173,21 +160,16 @@ impl Inbox {
             addressed_resource,
             is_device_only: targets == TargetResources::Device,
             is_shared: false,
-            is_error,
+            kind,
             is_archived,
-            is_marker: is_marker(&entry.stanza),
-            is_server_notice: notice.is_none() && is_server_notice(&entry.stanza, hosts),
-            is_state_notice: is_state_notice(&entry.stanza, hosts),
-            is_notification,
             expires_at,
-            notice,
             has_watch: entry.is_watched,
             stream_position,
             original_key,
         };
         self.waiting.insert(id, inbox_entry);
         self.bytes += bytes;
-        if is_notification {
+        if kind == InboxEntryKind::Notification {
             self.notifications.count += 1;
             self.notifications.bytes += bytes;
         }
@@ -265,7 +247,9 @@ impl Inbox {
 
     /// True if a notice of this kind waits for a client.
     pub(super) fn has_notice(&self, kind: DroppedKind) -> bool {
-        self.waiting.values().any(|waiting| waiting.notice == Some(kind) && !waiting.is_delivered)
+        self.waiting
+            .values()
+            .any(|waiting| waiting.kind == InboxEntryKind::DropNotice(kind) && !waiting.is_delivered)
     }
 
     /// The entries that no client has, in order.
@@ -304,11 +288,11 @@ impl Inbox {
         if let Some(waiting) = self.waiting.get_mut(&id).filter(|waiting| !waiting.is_delivered) {
             waiting.is_delivered = true;
             self.bytes -= waiting.bytes;
-            if waiting.is_notification {
+            if waiting.kind == InboxEntryKind::Notification {
                 self.notifications.count -= 1;
                 self.notifications.bytes -= waiting.bytes;
             }
-            self.notices -= u32::from(waiting.notice.is_some());
+            self.notices -= u32::from(waiting.kind.is_drop_notice());
             self.delivered += 1;
             self.unrecorded += 1;
             return waiting.original_key;

@@ -9,6 +9,7 @@ mod drop_notices;
 mod durable;
 mod erasure;
 mod inbox;
+mod inbox_kind;
 mod last_items;
 mod overflow;
 mod rfc_6121_delivery;

@@ -8,6 +8,7 @@
 use super::DeliveryDecision;
 use super::drop_notices::{DroppedKind, is_state_notice};
 use super::inbox::InboxEntry;
+use super::inbox_kind::InboxEntryKind;
 use crate::user::User;
 use crate::user::sessions::Resource;
 use stentor_engine::{Effects, Now};
@@ -100,14 +101,13 @@ impl User {
         let displaces_notices =
             message_notification_kind(stanza).is_some() && !is_state_notice(stanza, &self.hosts);
         let is_evicted_marker =
-            |entry: &InboxEntry| !entry.is_error && entry.is_marker && (is_text || entry.is_archived);
-        let is_evicted_notice = |entry: &InboxEntry| {
-            displaces_notices && !entry.is_error && !entry.is_marker && entry.is_state_notice
-        };
+            |entry: &InboxEntry| entry.kind == InboxEntryKind::Marker && (is_text || entry.is_archived);
+        let is_evicted_notice =
+            |entry: &InboxEntry| displaces_notices && entry.kind == InboxEntryKind::StateNotice;
         let is_evicted_text = |entry: &InboxEntry| {
             displaces_texts
-                && !entry.is_error
-                && !entry.is_marker
+                && !entry.kind.is_error()
+                && entry.kind != InboxEntryKind::Marker
                 && entry.is_archived
                 && !is_evicted_notice(entry)
         };

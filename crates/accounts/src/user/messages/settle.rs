@@ -29,7 +29,7 @@ impl User {
     pub(crate) fn settle_read(&mut self, now: Now, with: &Jid, rows: &[LogRow], effects: &mut Effects) {
         for row in rows {
             let is_waiting = self.inbox.waiting.get(&row.id).is_some_and(|entry| {
-                entry.is_archived && entry.holders == 0 && !entry.is_error && !entry.is_device_only
+                entry.is_archived && entry.holders == 0 && !entry.kind.is_error() && !entry.is_device_only
             });
             if is_waiting && LogEntry::from_row(row).is_ok_and(|entry| entry.is_in_chat(with, &self.hosts)) {
                 self.mark_delivered(row.id);

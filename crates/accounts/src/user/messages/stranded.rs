@@ -39,7 +39,7 @@ impl User {
         for (id, waiting) in &mut self.inbox.waiting {
             let is_in_scope = waiting.addressed_resource.as_deref().is_none_or(|name| {
                 // An error refers to a message that this client has sent, so it stays with the stream.
-                let is_private = waiting.is_device_only || waiting.is_error;
+                let is_private = waiting.is_device_only || waiting.kind.is_error();
                 scope == StrandedScope::All
                     && !is_private
                     && disconnected().any(|resource| resource.name() == name)
