@@ -5,7 +5,7 @@ use crate::limits::{ENDED_STREAMS_MAX, GATHER_TIMEOUT_MS};
 use core::net::IpAddr;
 use std::collections::{BTreeMap, HashSet};
 use stentor_engine::{
-    Attachment, EntityEvent, EntityKey, FromSession, RoutingTable, SessionHandover, SessionKey, Slot,
+    EntityEvent, EntityKey, FromSession, RoutingTable, SessionAttachment, SessionHandover, SessionKey, Slot,
     StreamEnd,
 };
 
@@ -39,7 +39,7 @@ pub struct SessionEnd<'a> {
     /// The session's user.
     pub user: &'a EntityKey,
     /// The session's attachment.
-    pub attachment: &'a Attachment,
+    pub attachment: &'a SessionAttachment,
     /// The client's IP address.
     pub peer: Option<IpAddr>,
     /// How its stream has ended.
@@ -206,11 +206,11 @@ mod tests {
         assert!(streams.take(user.slot(), &table).is_empty(), "once");
     }
 
-    fn attached(max: u32) -> Attachment {
+    fn attached(max: u32) -> SessionAttachment {
         let management =
             StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max, unmanaged: 0 };
         let snapshot = ResourceSnapshot { management: Some(management), ..ResourceSnapshot::default() };
-        Attachment::resumed(
+        SessionAttachment::resumed(
             &ResumedStream {
                 attachment: 1,
                 jid: attach(1).jid,

@@ -77,7 +77,7 @@ struct SentCopy {
 
 /// The state that a session keeps for its resource.
 #[derive(Debug)]
-pub struct Attachment {
+pub struct SessionAttachment {
     number: u64,
     jid: FullJid,
     received: u64,
@@ -93,7 +93,7 @@ pub struct Attachment {
     room_cursors: Option<RoomCursors>,
 }
 
-impl Attachment {
+impl SessionAttachment {
     /// The attachment of a resource that was just bound.
     pub fn bound(number: u64, jid: FullJid) -> Self {
         Self {

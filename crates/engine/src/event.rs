@@ -318,7 +318,7 @@ pub enum ToSession {
     End(StreamError),
 }
 
-/// A stream that another session continues. [`crate::Attachment::resumed`] starts with it.
+/// A stream that another session continues. [`crate::SessionAttachment::resumed`] starts with it.
 #[derive(Clone, Debug)]
 pub struct ResumedStream {
     /// Number of the attachment.

@@ -119,7 +119,7 @@ pub struct SessionHandover {
 }
 
 impl SessionHandover {
-    /// True if the client was silent when its session made the handover, as in [`crate::Attachment::is_silent`].
+    /// True if the client was silent when its session made the handover, as in [`crate::SessionAttachment::is_silent`].
     pub fn is_silent(&self) -> bool {
         let received = self.confirmed.saturating_add(self.unconfirmed.len() as u64);
         is_client_silent(received, self.snapshot.management.is_some())

@@ -36,7 +36,7 @@ mod supervisor;
 mod table;
 mod timers;
 
-pub use attachment::{AttachRequest, Attachment};
+pub use attachment::{AttachRequest, SessionAttachment};
 pub use backoff::Backoff;
 pub use broadcast::Broadcast;
 pub use effects::{

@@ -50,7 +50,7 @@ pub(crate) struct RowLoader<'a> {
     pub(crate) time: Option<Timestamp>,
 }
 
-enum ReadRequest {
+enum RowLookup {
     Rows(Vec<String>),
     Scan(RangeScan),
 }
@@ -158,11 +158,11 @@ impl<'a> RowLoader<'a> {
     pub(crate) fn fetch(&mut self) -> Result<(), MongoCallError> {
         let (keys, scans) = self.missing.take();
         let keys = Vec::from_iter(keys);
-        let rows = keys.chunks(FILTER_KEYS_MAX).map(|keys| ReadRequest::Rows(keys.into()));
-        let mut reads = rows.chain(scans.into_iter().map(ReadRequest::Scan)).peekable();
+        let rows = keys.chunks(FILTER_KEYS_MAX).map(|keys| RowLookup::Rows(keys.into()));
+        let mut reads = rows.chain(scans.into_iter().map(RowLookup::Scan)).peekable();
         while reads.peek().is_some() {
             let begin =
-                |read: ReadRequest| (self.connection.find(read.command(), self.level, COMMAND_TIMEOUT), read);
+                |read: RowLookup| (self.connection.find(read.command(), self.level, COMMAND_TIMEOUT), read);
             let calls: Vec<_> = reads.by_ref().take(CONCURRENT_READS_MAX).map(begin).collect();
             self.connection.count_commands(calls.len());
             for (call, read) in calls {
@@ -178,19 +178,19 @@ impl<'a> RowLoader<'a> {
 
     fn store_result(
         &mut self,
-        read: ReadRequest,
+        read: RowLookup,
         found: Result<Vec<RawDocumentBuf>, MongoCallError>,
     ) -> Result<(), MongoCallError> {
         match (read, found) {
-            (ReadRequest::Rows(keys), found) => {
+            (RowLookup::Rows(keys), found) => {
                 let found =
                     found?.into_iter().filter_map(|row| Some((key_of(&row).ok()?.to_owned(), Some(row))));
                 self.rows.extend(keys.into_iter().map(|key| (key, None)).chain(found));
             }
-            (ReadRequest::Scan(scan), Err(MongoCallError::Permanent(reason))) => {
+            (RowLookup::Scan(scan), Err(MongoCallError::Permanent(reason))) => {
                 self.scans.insert(scan, Err(StoreError::Engine(reason)));
             }
-            (ReadRequest::Scan(scan), found) => {
+            (RowLookup::Scan(scan), found) => {
                 self.scans.insert(scan, Ok(found?));
             }
         }
@@ -218,7 +218,7 @@ impl<'a> RowLoader<'a> {
     }
 }
 
-impl ReadRequest {
+impl RowLookup {
     fn command(&self) -> Document {
         match self {
             // One more than can be found, so that the first response is known to be the last.

@@ -13,6 +13,7 @@
 //! (`preload.rs`).
 
 mod backlog;
+mod buffering_handler;
 mod calls;
 pub mod cluster;
 mod contacts;
@@ -24,7 +25,6 @@ mod federation;
 mod groups;
 mod injected_bugs;
 mod invitations;
-mod late_handler;
 mod level;
 pub mod limits;
 mod lists;

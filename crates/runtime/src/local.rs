@@ -23,8 +23,8 @@ use stentor_cluster::SessionEnd;
 use stentor_cluster::arbiter::{ArbiterDriver, ArbiterState, ToClusterMember};
 use stentor_cluster::wire::EventSource;
 use stentor_engine::{
-    Attachment, ClusterMemberId, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, Now, QueryResult,
-    SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
+    ClusterMemberId, CommitOffer, EntityEvent, EntityKey, Epoch, MailboxGate, Now, QueryResult,
+    SessionAttachment, SessionKey, Slot, StoreQuery, StreamEnd, SupervisorMessage, ToSession, WriteSet,
 };
 use stentor_store::{QueryRequest, WriteCork};
 
@@ -188,7 +188,7 @@ pub fn on_reattached(key: SessionKey) {
 pub fn on_session_end(
     session: SessionKey,
     user: &EntityKey,
-    attachment: &Attachment,
+    attachment: &SessionAttachment,
     peer: Option<IpAddr>,
     reason: StreamEnd,
 ) {

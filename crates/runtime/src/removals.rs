@@ -1,6 +1,6 @@
 //! Reports accounts whose removal is on disk, so that their data outside the store can be deleted.
 
-use crate::late_handler::LateHandler;
+use crate::buffering_handler::BufferingHandler;
 use crate::start::{RuntimeHandle, RuntimeShared};
 use stentor_engine::{EntityKey, Epoch, WriteSet};
 use stentor_entity_core::account_model::UploadCleanup;
@@ -25,7 +25,7 @@ impl PendingRemovals {
     }
 
     /// Reports the accounts of a write set, if the store has committed it.
-    pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, handler: &LateHandler<BareJid>) {
+    pub(crate) fn on_committed(&mut self, commit_result: &CommitResult, handler: &BufferingHandler<BareJid>) {
         let done = self.0.extract_if(.., |(_, owner, epoch, ticket)| {
             (&*owner, *epoch, *ticket) == (&commit_result.owner, commit_result.epoch, commit_result.ticket)
         });

@@ -1,7 +1,7 @@
 //! The start of the arbiters, and their common state.
 
+use crate::buffering_handler::BufferingHandler;
 use crate::federation::PeerDialer;
-use crate::late_handler::LateHandler;
 use crate::limits::{COMMAND_TIMEOUT, hashing_max};
 use crate::member_requests::ClusterMemberResponder;
 use crate::members::ClusterMemberTransport;
@@ -53,8 +53,8 @@ pub struct RuntimeShared {
     pub(crate) requests: RuntimeRequests,
     pub(crate) responder: ClusterMemberResponder,
     pub(crate) relay: RequestRelay,
-    pub(crate) removal_handler: LateHandler<BareJid>,
-    pub(crate) call_handler: LateHandler<Stanza>,
+    pub(crate) removal_handler: BufferingHandler<BareJid>,
+    pub(crate) call_handler: BufferingHandler<Stanza>,
     pub(crate) preload_queue: PreloadQueue,
     /// The first table. `peers` sends messages to other members, and is `None` without a cluster.
     table: Arc<RoutingTable>,
@@ -354,8 +354,8 @@ impl Runtime {
             requests: RuntimeRequests::default(),
             responder: ClusterMemberResponder::new(),
             relay: RequestRelay::new(),
-            removal_handler: LateHandler::new(),
-            call_handler: LateHandler::new(),
+            removal_handler: BufferingHandler::new(),
+            call_handler: BufferingHandler::new(),
             preload_queue: PreloadQueue::default(),
             table,
             peers,

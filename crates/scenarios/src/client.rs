@@ -1,14 +1,14 @@
 //! A client of a scenario, with its session.
 
 use stentor_engine::{
-    AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamEnd, StreamId, ToSession,
+    AttachRequest, EntityKey, FromSession, SessionAttachment, SessionKey, StreamEnd, StreamId, ToSession,
 };
 
 /// A client's end of a stream.
 pub struct TestClient {
     pub key: EntityKey,
     pub session: SessionKey,
-    pub attachment: Option<Attachment>,
+    pub attachment: Option<SessionAttachment>,
     /// The client's request that has no response yet.
     pub pending_request: Option<AttachRequest>,
     pub stream: StreamId,
@@ -26,13 +26,13 @@ impl TestClient {
         }
         match message {
             ToSession::Bound { attachment, jid } => {
-                self.attachment = Some(Attachment::bound(attachment, jid))
+                self.attachment = Some(SessionAttachment::bound(attachment, jid))
             }
             ToSession::BindRejected(error) => {
                 self.received.push(format!("no resource: {}", error.condition.name()))
             }
             ToSession::Resumed(resumed) => {
-                let attached = Attachment::resumed(&resumed, unix);
+                let attached = SessionAttachment::resumed(&resumed, unix);
                 let h = attached.handled();
                 let acknowledged = resumed.acknowledged;
                 self.received.push(format!("resumed, handled {h}, acknowledged {acknowledged}"));
@@ -82,7 +82,7 @@ impl TestClient {
         None
     }
 
-    pub fn attached(&mut self) -> &mut Attachment {
+    pub fn attached(&mut self) -> &mut SessionAttachment {
         self.attachment.as_mut().expect("it has a resource")
     }
 }

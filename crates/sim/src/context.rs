@@ -17,7 +17,7 @@ use std::fmt;
 use stentor_cluster::RegisterRequestKind;
 use stentor_cluster::arbiter::arbiter_of;
 use stentor_engine::{
-    Attachment, ClusterMemberId, EntityEvent, EntityKey, Epoch, LogId, Now, RegistryResponse, Slot,
+    ClusterMemberId, EntityEvent, EntityKey, Epoch, LogId, Now, RegistryResponse, SessionAttachment, Slot,
     StreamEnd, StreamId,
 };
 use stentor_store::{OwnerList, PreloadReason, SimulatedDisk};
@@ -155,7 +155,7 @@ pub(crate) struct SimContext {
     /// The events that a session has just sent, with their receivers.
     pub session_events: Vec<(EntityKey, EntityEvent)>,
     /// The session that has just ended: its user, its attachment, and the reason.
-    pub ended: Option<(EntityKey, Attachment, StreamEnd)>,
+    pub ended: Option<(EntityKey, SessionAttachment, StreamEnd)>,
     /// Set if clients use carbons and a node.
     pub devices: Option<crate::devices::DeviceChecker>,
     /// Set if accounts have a webhook, push and groups.

@@ -8,7 +8,8 @@ use crate::context::{FromClient, FromServer, SimContext, SimEvent};
 use crate::queue::SimEndpoint;
 use std::collections::VecDeque;
 use stentor_engine::{
-    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, Slot, StreamEnd, ToSession,
+    AttachRequest, EntityEvent, EntityKey, FromSession, SessionAttachment, SessionKey, Slot, StreamEnd,
+    ToSession,
 };
 
 /// Sent stanzas after which the user entity gets a report.
@@ -22,7 +23,7 @@ pub(crate) struct SimSession {
     /// The longest time until the client reads its input.
     read_delay_max: u64,
     user: EntityKey,
-    attachment: Option<Attachment>,
+    attachment: Option<SessionAttachment>,
     /// Input that was not handled yet.
     input: VecDeque<FromClient>,
     /// True if the session waits for a response from the user entity before it continues.
@@ -124,7 +125,7 @@ impl SimSession {
     /// Handles as much input as possible.
     fn process_input(&mut self, sim: &mut SimContext) {
         while !self.is_over && !self.is_waiting && !self.is_attaching && !self.is_closing {
-            let room = self.attachment.as_ref().map_or(1, Attachment::remaining_capacity);
+            let room = self.attachment.as_ref().map_or(1, SessionAttachment::remaining_capacity);
             if room == 0 {
                 break;
             }
@@ -148,7 +149,7 @@ impl SimSession {
     }
 
     fn handle_input(&mut self, input: FromClient, sim: &mut SimContext) {
-        let attachment = self.attachment.as_ref().map_or(0, Attachment::number);
+        let attachment = self.attachment.as_ref().map_or(0, SessionAttachment::number);
         match input {
             FromClient::Open { .. } | FromClient::Stanza(_) => {}
             FromClient::Bind(resource) => {
@@ -241,7 +242,7 @@ impl SimSession {
             ToSession::AckResponse { attachment, inbound } => self.send_ack(attachment, inbound, sim),
             ToSession::Bound { attachment, jid } => {
                 self.is_waiting = false;
-                self.attachment = Some(Attachment::bound(attachment, jid.clone()));
+                self.attachment = Some(SessionAttachment::bound(attachment, jid.clone()));
                 self.write(FromServer::Bound(jid), sim);
             }
             ToSession::BindRejected(_) => {
@@ -251,7 +252,7 @@ impl SimSession {
             ToSession::Resumed(resumed) => {
                 self.is_waiting = false;
                 sim.check_still_bound(self.client, self.requested_at);
-                let attached = Attachment::resumed(&resumed, sim.time().unix);
+                let attached = SessionAttachment::resumed(&resumed, sim.time().unix);
                 self.write(FromServer::Resumed(attached.handled()), sim);
                 self.attachment = Some(attached);
                 for copy in resumed.resend {
@@ -315,7 +316,7 @@ impl SimSession {
             return;
         }
         self.reported = outbound;
-        if let Some(attachment) = self.attachment.as_ref().map(Attachment::number) {
+        if let Some(attachment) = self.attachment.as_ref().map(SessionAttachment::number) {
             let outbound = outbound.saturating_sub(self.before);
             self.send_to_user(FromSession::Flushed { attachment, outbound }, sim);
         }

@@ -147,7 +147,7 @@ pub struct User {
     preferences: Option<Box<ArchivePreferences>>,
     uncopied: LazyBox<UncopiedMessages>,
     latest_notifications: LazyBox<LatestNotifications>,
-    open_requests: LazyBox<boundaries::OpenRequests>,
+    open_requests: LazyBox<boundaries::UnansweredIqRequests>,
     /// Tokens of people whom the user has invited (XEP-0379).
     preauth_tokens: LazyBox<PreauthTokens>,
     /// Streams that have ended.

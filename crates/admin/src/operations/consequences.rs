@@ -17,7 +17,7 @@ pub struct Consequence {
     /// The entry of `warnings` that says it, if there is one.
     pub warning: Option<String>,
     /// The people, divided by what causes the effect. The smallest part comes first, since a mistake concerns few.
-    pub cohorts: Vec<Cohort>,
+    pub cohorts: Vec<AffectedPeople>,
 }
 
 /// The effects that a change can have on a person, the gravest first.
@@ -48,7 +48,8 @@ impl ConsequenceKind {
 
 /// The people for whom an effect has the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Cohort {
+#[schemars(rename = "Cohort")]
+pub struct AffectedPeople {
     /// The names of the restricted groups, or the reason of a suspension or a ban. `null` if there is no such text.
     pub label: Option<String>,
     /// Their addresses.
@@ -66,8 +67,8 @@ impl Consequence {
         for (label, address) in people {
             by_label.entry(label).or_default().push(address);
         }
-        let mut cohorts: Vec<Cohort> =
-            by_label.into_iter().map(|(label, people)| Cohort { label, people }).collect();
+        let mut cohorts: Vec<AffectedPeople> =
+            by_label.into_iter().map(|(label, people)| AffectedPeople { label, people }).collect();
         cohorts.sort_by_key(|cohort| cohort.people.len());
         (!cohorts.is_empty()).then_some(Self { kind, warning: None, cohorts })
     }

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use std::assert_matches;
 use stentor_engine::limits::{INBOUND_BYTES_MAX, INBOUND_STANZAS_MAX};
 use stentor_engine::{
-    Attachment, FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, SessionHandover, StreamId,
-    StreamManagementSnapshot, UnconfirmedStanza,
+    FromSession, LogId, OutboundCopy, ResourceSnapshot, ResumedStream, SessionAttachment, SessionHandover,
+    StreamId, StreamManagementSnapshot, UnconfirmedStanza,
 };
 use stentor_xmpp::{FullJid, MessageType, PresenceType, Stanza, StanzaCounter};
 
-fn attachment() -> Attachment {
-    Attachment::bound(1, FullJid::parse("a@example.org/x").expect("an address"))
+fn attachment() -> SessionAttachment {
+    SessionAttachment::bound(1, FullJid::parse("a@example.org/x").expect("an address"))
 }
 
 fn stanzas(count: usize) -> Vec<Stanza> {
@@ -55,7 +55,7 @@ fn unconfirmed_stanzas_are_limited() {
     assert_eq!(attachment.remaining_capacity(), 0);
 }
 
-fn attach(attachment: &Attachment) -> Option<SessionHandover> {
+fn attach(attachment: &SessionAttachment) -> Option<SessionHandover> {
     match attachment.attach(None)? {
         FromSession::Attach(handover) => Some(*handover),
         other => panic!("{other:?}"),
@@ -168,7 +168,7 @@ fn resumed_stream_continues_its_counts() {
     let jid = FullJid::parse("a@example.org/x").expect("an address");
     let snapshot =
         StreamManagementSnapshot { stream: StreamId(7), is_resumable: true, max: 300, unmanaged: 4 };
-    let mut attachment = Attachment::resumed(
+    let mut attachment = SessionAttachment::resumed(
         &ResumedStream {
             attachment: 2,
             jid,

@@ -71,7 +71,7 @@ pub struct MessageCopy {
 
 /// The record with the copies of one report.
 #[derive(Serialize, Deserialize)]
-struct CopiesRecord {
+struct ReportCopiesRecord {
     v: u8,
     messages: Vec<MessageCopy>,
 }
@@ -126,7 +126,9 @@ pub fn copies_query(id: &str) -> StoreQuery {
 /// The copies in the result of [`copies_query`].
 pub fn parse_copies(query_result: &QueryResult) -> Vec<MessageCopy> {
     let QueryResult::Record(Some(record)) = query_result else { return Vec::new() };
-    stored::decode_checked::<CopiesRecord>(&record.value).map(|copies| copies.messages).unwrap_or_default()
+    stored::decode_checked::<ReportCopiesRecord>(&record.value)
+        .map(|copies| copies.messages)
+        .unwrap_or_default()
 }
 
 /// The key prefix of a list: of the reports about a bare address, or of all.
@@ -172,7 +174,11 @@ impl UserReport {
         let mut records: Vec<_> =
             self.list_keys().into_iter().map(|key| (REPORTS, key, value.clone())).collect();
         if !messages.is_empty() {
-            records.push((REPORTS, copies_key(&self.id()), stored::encode(&CopiesRecord { v: 1, messages })));
+            records.push((
+                REPORTS,
+                copies_key(&self.id()),
+                stored::encode(&ReportCopiesRecord { v: 1, messages }),
+            ));
         }
         records
     }

@@ -25,12 +25,12 @@ const REJECTED_MAX: usize = 2_048;
 pub(super) struct ForwardHistory {
     /// By the sender's address, which is the key of its record. Routing cannot map every such address back to its
     /// entity: a host has none, and a domain may not be served any more.
-    last: HashMap<BareJid, LastForward>,
+    last: HashMap<BareJid, LastDecidedForward>,
 }
 
 /// The last decided forward of a sender. Forwards with smaller ids were decided before it.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct LastForward {
+struct LastDecidedForward {
     v: u8,
     id: u64,
     /// Refused forwards whose sender may not have the outcome yet. A duplicate gets the same outcome.
@@ -112,7 +112,7 @@ impl ReliableDelivery {
 
     /// Restores a record of [`SEEN`].
     pub(crate) fn recover_sender(&mut self, sender: BareJid, value: &[u8]) {
-        match stored::decode::<LastForward>(value) {
+        match stored::decode::<LastDecidedForward>(value) {
             Some(last) => drop(self.forward_history.last.insert(sender, last)),
             None => self.recover_inbound_streams(sender.as_str(), value),
         }

@@ -37,7 +37,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
-use stentor_engine::{AttachRequest, Attachment, EntityKey, FromSession, SessionKey, StreamEnd, ToSession};
+use stentor_engine::{
+    AttachRequest, EntityKey, FromSession, SessionAttachment, SessionKey, StreamEnd, ToSession,
+};
 use stentor_runtime::SessionMessage;
 use stentor_stream::rfc_6455::WebSocketCodec;
 use stentor_stream::{ByteRateLimiter, ClientStream, ConnectionKind};
@@ -62,7 +64,7 @@ pub(crate) struct Session {
     written: usize,
     /// The key of the session's user.
     user: Option<EntityKey>,
-    attachment: Option<Attachment>,
+    attachment: Option<SessionAttachment>,
     /// Since when the session waits for its user's next entity to accept it.
     attaching_since: Option<Duration>,
     /// Stanzas of this read, which are sent to the user together.

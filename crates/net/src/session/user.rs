@@ -1,7 +1,7 @@
 //! Handles the user's messages to its session.
 
 use super::{ConnectionPhase, Session, token};
-use stentor_engine::{Attachment, StreamEnd, ToSession};
+use stentor_engine::{SessionAttachment, StreamEnd, ToSession};
 use stentor_runtime::RuntimeCounter;
 use stentor_stream::SmEnabledResponse;
 use stentor_xmpp::StanzaCondition;
@@ -80,7 +80,7 @@ impl Session {
             ToSession::Bound { attachment, jid } => {
                 stentor_runtime::increment(RuntimeCounter::Bound, 1);
                 stream.on_bound(&jid, output);
-                self.attachment = Some(Attachment::bound(attachment, jid));
+                self.attachment = Some(SessionAttachment::bound(attachment, jid));
                 self.set_timer(self.idle_timeout(), token::IDLE);
                 // With its authentication, the client may have requested more features (XEP-0386).
                 self.needs_poll = true;
@@ -90,7 +90,7 @@ impl Session {
                 self.needs_poll = true;
             }
             ToSession::Resumed(resumed) => {
-                let attached = Attachment::resumed(&resumed, stentor_runtime::now().unix);
+                let attached = SessionAttachment::resumed(&resumed, stentor_runtime::now().unix);
                 stream.on_resumed(attached.jid(), attached.handled().0, output);
                 self.attachment = Some(attached);
                 stentor_runtime::increment(RuntimeCounter::Resumed, 1);

@@ -25,9 +25,9 @@ use crate::client::{TestClient, matches};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use stentor_engine::{
-    AbuseReport, AttachRequest, Attachment, ClusterMemberId, CommandReply, DecodeError, EntityCommand,
-    EntityEvent, EntityKey, Epoch, FromSession, Now, OutgoingEffect, PeerCommand, PeerConnectionId,
-    QueryResult, RequestId, SessionKey, Shell, ShellOutput, StreamEnd, StreamId, ToSession, WriteBatch,
+    AbuseReport, AttachRequest, ClusterMemberId, CommandReply, DecodeError, EntityCommand, EntityEvent,
+    EntityKey, Epoch, FromSession, Now, OutgoingEffect, PeerCommand, PeerConnectionId, QueryResult,
+    RequestId, SessionAttachment, SessionKey, Shell, ShellOutput, StreamEnd, StreamId, ToSession, WriteBatch,
     WriteSet,
 };
 use stentor_entity_core::protocol::accounts::is_account_notice;
@@ -326,7 +326,11 @@ impl Scenario {
         (client.session, client.attached().attach(None).unwrap())
     }
 
-    fn send_session_event(&mut self, client: &str, event: impl FnOnce(&mut Attachment) -> FromSession) {
+    fn send_session_event(
+        &mut self,
+        client: &str,
+        event: impl FnOnce(&mut SessionAttachment) -> FromSession,
+    ) {
         let name = client;
         let client = self.clients.get_mut(client).unwrap_or_else(|| panic!("{name} is not connected"));
         let attachment = client.attachment.as_mut().unwrap_or_else(|| panic!("{name} has no resource"));

@@ -58,7 +58,7 @@ fn count_group(
     let mut queries = Vec::new();
     let mut requests = Vec::new();
     for (with, read) in chats {
-        let request = CountRequest::new(view, with, read)?;
+        let request = UnreadCountQuery::new(view, with, read)?;
         let own = request.queries(view);
         requests.push((request, own.len()));
         queries.extend(own);
@@ -103,7 +103,7 @@ fn continue_counts(
 }
 
 /// A chat's state in memory when its records are queried.
-struct CountRequest {
+struct UnreadCountQuery {
     with: Box<str>,
     /// The chat is read up to this entry in any case.
     read: u64,
@@ -114,7 +114,7 @@ struct CountRequest {
     room: Option<(BareJid, u64)>,
 }
 
-impl CountRequest {
+impl UnreadCountQuery {
     fn new(view: &mut ConversationView<'_>, with: Box<str>, read: u64) -> Result<Self, StanzaCondition> {
         let markers = view.summary()?.marks.iter().filter(|marker| marker.with == with).cloned().collect();
         let sibling_name = view.same_address_chat(&with);
@@ -138,7 +138,7 @@ impl CountRequest {
 
 /// The running count of a chat, with its stored records.
 struct ChatCount {
-    request: CountRequest,
+    request: UnreadCountQuery,
     old: Option<ChatRecord>,
     sibling: Option<ChatRecord>,
     imported: Option<ImportedChat>,
@@ -146,9 +146,9 @@ struct ChatCount {
 }
 
 impl ChatCount {
-    /// `records` are the results of [`CountRequest::queries`], without the last.
-    fn new(view: &ConversationView<'_>, request: CountRequest, records: &[QueryResult]) -> Self {
-        let CountRequest { with, read, markers, .. } = &request;
+    /// `records` are the results of [`UnreadCountQuery::queries`], without the last.
+    fn new(view: &ConversationView<'_>, request: UnreadCountQuery, records: &[QueryResult]) -> Self {
+        let UnreadCountQuery { with, read, markers, .. } = &request;
         let (mut own, mut siblings): (Vec<_>, Vec<_>) =
             ChatRecord::from_rows(records.first()).into_iter().partition(|chat| chat.with == *with);
         let old = own.pop();
@@ -183,7 +183,7 @@ impl ChatCount {
         changed: &mut ChangedChats,
     ) -> Result<(), StanzaCondition> {
         let Self { request, old, sibling, imported, mut unread_counter } = self;
-        let CountRequest { with: name, markers, sibling_name, room, .. } = request;
+        let UnreadCountQuery { with: name, markers, sibling_name, room, .. } = request;
         let read = old.as_ref().map_or(0, |old| old.read);
         changed.extend(unread_counter.take_split_chats().into_iter().map(|chat| (chat, read)));
         if let Some(marked) = unread_counter.newest_marked() {

@@ -26,9 +26,9 @@ const OPEN_REQUESTS_MAX: usize = 1_024;
 
 /// The requests that the account's clients have got and not answered, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct OpenRequests(VecDeque<DedupKey>);
+pub(crate) struct UnansweredIqRequests(VecDeque<DedupKey>);
 
-impl ConstEmpty for OpenRequests {
+impl ConstEmpty for UnansweredIqRequests {
     const EMPTY: &'static Self = &Self(VecDeque::new());
 }
 

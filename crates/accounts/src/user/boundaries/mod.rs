@@ -10,7 +10,7 @@ mod refresh;
 mod restricted;
 mod sender_groups;
 
-pub(super) use direct_chats::OpenRequests;
+pub(super) use direct_chats::UnansweredIqRequests;
 
 use super::User;
 use super::feature::StanzaDirection;

@@ -17,7 +17,7 @@ pub(super) const RETURN_PROBE_ID: &str = "grouped-too";
 
 /// The state of a roster item with respect to one shared group.
 #[derive(Clone, PartialEq, Eq)]
-enum GroupShare {
+enum SharedContactState {
     /// The group does not share the contact.
     None,
     /// The group shares the contact, but it is hidden, because the user or the contact is dormant.
@@ -26,7 +26,7 @@ enum GroupShare {
     Visible(SharedGroupEntry),
 }
 
-impl GroupShare {
+impl SharedContactState {
     fn of(item: &RosterItem, group: &str) -> Self {
         match item.shares().iter().find(|entry| *entry.id == *group) {
             Some(entry) => Self::Visible(entry.clone()),
@@ -42,12 +42,12 @@ impl User {
         let version = self.roster.version;
         let mut changes = self.changed_shares(update);
         // Removals come first, since they free capacity for new contacts.
-        changes.sort_by_key(|(_, share)| matches!(share, GroupShare::Visible(_)));
+        changes.sort_by_key(|(_, share)| matches!(share, SharedContactState::Visible(_)));
         let mut capacity = None;
         let mut missing = 0;
         for (contact, share) in changes {
             let is_new = self.roster.get(&contact).is_none_or(|item| !item.is_visible());
-            if is_new && matches!(share, GroupShare::Visible(_)) {
+            if is_new && matches!(share, SharedContactState::Visible(_)) {
                 let limit = self.hosts.limits.roster_items_max;
                 let left = capacity.get_or_insert_with(|| limit.saturating_sub(self.roster.visible_count()));
                 if *left == 0 {
@@ -65,28 +65,36 @@ impl User {
     }
 
     /// The contacts whose state this update changes, each with its new state.
-    fn changed_shares(&self, update: &GroupUpdate) -> Vec<(BareJid, GroupShare)> {
+    fn changed_shares(&self, update: &GroupUpdate) -> Vec<(BareJid, SharedContactState)> {
         let id = &*update.id;
         let label = update.membership.as_ref().map_or("", |membership| &membership.name);
-        let mut wanted: BTreeMap<&str, GroupShare> = match &update.removed {
-            Some(removed) => removed.iter().map(|local| (&**local, GroupShare::None)).collect(),
+        let mut wanted: BTreeMap<&str, SharedContactState> = match &update.removed {
+            Some(removed) => removed.iter().map(|local| (&**local, SharedContactState::None)).collect(),
             None => {
-                let shared = self.roster.iter().filter(|item| GroupShare::of(item, id) != GroupShare::None);
-                shared.filter_map(|item| Some((item.jid.local()?, GroupShare::None))).collect()
+                let shared = self
+                    .roster
+                    .iter()
+                    .filter(|item| SharedContactState::of(item, id) != SharedContactState::None);
+                shared.filter_map(|item| Some((item.jid.local()?, SharedContactState::None))).collect()
             }
         };
-        wanted.extend(update.dormant.iter().map(|local| (&**local, GroupShare::Dormant)));
+        wanted.extend(update.dormant.iter().map(|local| (&**local, SharedContactState::Dormant)));
         let named_by_group: BTreeSet<&String> = update.named_by_group.iter().collect();
         for (local, name) in &update.contacts {
             let name = name.as_deref().map(Into::into);
             let is_named_by_group = named_by_group.contains(local);
             let entry = SharedGroupEntry { id: id.into(), label: label.into(), name, is_named_by_group };
-            wanted.insert(local, GroupShare::Visible(entry));
+            wanted.insert(local, SharedContactState::Visible(entry));
         }
         let mut changes = Vec::new();
         for (local, share) in wanted {
             let Ok(contact) = BareJid::new(Some(local), self.jid.domain()) else { continue };
-            if self.roster.get(&contact).map_or(GroupShare::None, |item| GroupShare::of(item, id)) != share {
+            if self
+                .roster
+                .get(&contact)
+                .map_or(SharedContactState::None, |item| SharedContactState::of(item, id))
+                != share
+            {
                 changes.push((contact, share));
             }
         }
@@ -99,14 +107,14 @@ impl User {
         now: Now,
         contact: &BareJid,
         id: &str,
-        share: GroupShare,
+        share: SharedContactState,
         effects: &mut Effects,
     ) {
         let mut own = self.roster.own_item(contact);
-        own.set_dormant_in(id, share == GroupShare::Dormant);
+        own.set_dormant_in(id, share == SharedContactState::Dormant);
         let before = self.roster.shares(contact);
         let mut shares: Vec<_> = before.iter().filter(|other| *other.id != *id).cloned().collect();
-        if let GroupShare::Visible(entry) = share {
+        if let SharedContactState::Visible(entry) = share {
             shares.push(entry);
         }
         shares.sort_by(|one, other| one.id.cmp(&other.id));

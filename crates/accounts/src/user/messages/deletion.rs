@@ -112,7 +112,7 @@ type MessagePredicate = Box<dyn Fn(&Stanza) -> bool + Send>;
 type DeletionCallback = Box<dyn FnOnce(&mut User, Now, &mut Effects) + Send>;
 
 /// The entries of a chat that are deleted.
-enum Selection {
+enum DeletionScope {
     All,
     Versions(MessageVersions),
     /// The received messages from exactly the chat's address that match.
@@ -124,7 +124,7 @@ enum Selection {
 struct Deletion {
     /// A bare address includes its resources, except those that the list shows as chats of their own.
     with: Jid,
-    selection: Selection,
+    selection: DeletionScope,
     deleted: u64,
 }
 
@@ -153,7 +153,7 @@ impl Deletion {
                 };
                 for row in rows {
                     let Some(entry) = self.parse_entry(row, &user.hosts) else { continue };
-                    if let Selection::Versions(message) = &mut self.selection
+                    if let DeletionScope::Versions(message) = &mut self.selection
                         && message.add_older(&entry)
                     {
                         oldest = entry.duplicate_of.unwrap_or(row.id);
@@ -176,7 +176,7 @@ impl Deletion {
 
     /// Reads the batch beyond this entry. The first batch also has the offline messages that are not archived.
     fn read_batch(self, position: LogId, is_first: bool) -> HandlerResult {
-        let mut queries = vec![self.batch_query(position, matches!(self.selection, Selection::All))];
+        let mut queries = vec![self.batch_query(position, matches!(self.selection, DeletionScope::All))];
         if is_first {
             queries.push(StoreQuery::LogOpen { limit: ROWS_MAX });
         }
@@ -202,13 +202,13 @@ impl Deletion {
         let waiting = open.iter().filter(|row| user.inbox.waiting.contains_key(&row.id));
         let mut entries = BTreeMap::new();
         // A withdrawn message must not be delivered, even if it lies before the part of the archive that is read.
-        let is_withdrawal = matches!(self.selection, Selection::Received(..));
+        let is_withdrawal = matches!(self.selection, DeletionScope::Received(..));
         entries.extend(waiting.filter_map(parse).filter(|(_, entry)| is_withdrawal || !entry.is_archived));
         entries.extend(archived.iter().filter_map(parse).filter(|(_, entry)| entry.is_archived));
         match &mut self.selection {
-            Selection::All => {}
-            Selection::Versions(message) => entries.retain(|id, entry| message.add_newer(*id, entry)),
-            Selection::Received(predicate, _) => entries.retain(|_, entry| {
+            DeletionScope::All => {}
+            DeletionScope::Versions(message) => entries.retain(|id, entry| message.add_newer(*id, entry)),
+            DeletionScope::Received(predicate, _) => entries.retain(|_, entry| {
                 is_received(entry) && entry.stanza.from() == Some(&self.with) && predicate(&entry.stanza)
             }),
         }
@@ -218,9 +218,9 @@ impl Deletion {
             return self.read_batch(position, false);
         }
         match self.selection {
-            Selection::All => user.emit(request.now, AccountFact::ChatDeleted(&self.with), effects),
-            Selection::Versions(_) => {}
-            Selection::Received(_, on_done) => on_done(user, request.now, effects),
+            DeletionScope::All => user.emit(request.now, AccountFact::ChatDeleted(&self.with), effects),
+            DeletionScope::Versions(_) => {}
+            DeletionScope::Received(_, on_done) => on_done(user, request.now, effects),
         }
         respond(request, self.deleted)
     }
@@ -274,7 +274,7 @@ fn begin(user: &mut User, now: Now, target: DeletionTarget, effects: &mut Effect
     exclusive(|user, _, _| match target {
         DeletionTarget::Chat(with) => {
             let with = Jid::parse(&with).map_err(|_| StanzaCondition::JidMalformed)?;
-            Deletion { with, selection: Selection::All, deleted: 0 }.read_batch(LogId::END, true)
+            Deletion { with, selection: DeletionScope::All, deleted: 0 }.read_batch(LogId::END, true)
         }
         DeletionTarget::Message(id) => match user.ids.decode(&id) {
             Some(id) => delete_message(id),
@@ -315,7 +315,7 @@ fn delete_message(id: LogId) -> HandlerResult {
             let with = if is_in_room { peer.clone() } else { peer.to_bare().to_jid() };
             let message = MessageVersions::new(id, entry);
             let is_change = message.is_change;
-            let deletion = Deletion { with, selection: Selection::Versions(message), deleted: 0 };
+            let deletion = Deletion { with, selection: DeletionScope::Versions(message), deleted: 0 };
             if is_change { deletion.find_original(id, id) } else { deletion.delete_versions(id) }
         }),
     ))
@@ -340,7 +340,7 @@ impl User {
         // The request only holds the place in the queue. It is not dispatched.
         let request = DeleteArchived { target }.to_command(&self.jid);
         let deletion =
-            Deletion { with: sender, selection: Selection::Received(predicate, on_done), deleted: 0 };
+            Deletion { with: sender, selection: DeletionScope::Received(predicate, on_done), deleted: 0 };
         self.emit(now, AccountFact::Deleting, effects);
         self.run_exclusive_for_server(
             now,

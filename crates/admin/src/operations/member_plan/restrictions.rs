@@ -11,14 +11,14 @@ use stentor_xmpp::BareJid;
 use super::{GroupMemberPlan, PlannedGroupChange};
 use crate::cli::plural;
 use crate::limits::WALK_PAGE_SIZE;
-use crate::operations::consequences::{Cohort, Consequence, ConsequenceKind};
+use crate::operations::consequences::{AffectedPeople, Consequence, ConsequenceKind};
 use crate::operations::group_names::group_address;
 use crate::operations::user_groups::existing_group;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// The number of people of each cohort, with the names of its groups and of its first people.
 fn count_by_group(consequence: &Consequence) -> String {
-    let count = |Cohort { label, people }: &Cohort| {
+    let count = |AffectedPeople { label, people }: &AffectedPeople| {
         format!(
             "{} in “{}” ({})",
             people.len(),

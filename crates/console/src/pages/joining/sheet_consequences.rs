@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use askama::Template;
-use stentor_admin::operations::consequences::{Cohort, Consequence, ConsequenceKind};
+use stentor_admin::operations::consequences::{AffectedPeople, Consequence, ConsequenceKind};
 use stentor_admin::operations::sheet::{SheetPerson, SheetReport};
 
 use crate::humanize::{capital, number};
@@ -75,7 +75,7 @@ impl ConsequenceCard {
         };
         let mut lines = Vec::new();
         for Consequence { kind, cohorts, .. } in &report.consequences {
-            for Cohort { label, people } in cohorts {
+            for AffectedPeople { label, people } in cohorts {
                 let named = people.iter().take(COHORT_NAMED_MAX);
                 let mut links: Vec<PageLink> = named
                     .map(|address| link(names.get(address.as_str()).unwrap_or(&address.as_str()), address))

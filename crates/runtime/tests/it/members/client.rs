@@ -3,7 +3,7 @@
 use super::pair::PairedClusterMember;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message};
 use stentor_engine::{
-    AttachRequest, Attachment, EntityEvent, EntityKey, FromSession, SessionKey, StreamEnd, StreamId,
+    AttachRequest, EntityEvent, EntityKey, FromSession, SessionAttachment, SessionKey, StreamEnd, StreamId,
     ToSession,
 };
 use stentor_runtime::SessionMessage;
@@ -73,7 +73,7 @@ struct SessionStubActor {
     user: EntityKey,
     attach_request: AttachRequest,
     key: Option<SessionKey>,
-    attachment: Option<Attachment>,
+    attachment: Option<SessionAttachment>,
     output: mpsc::UnboundedSender<String>,
 }
 
@@ -98,7 +98,7 @@ impl SessionStubActor {
     fn output(&mut self, message: ToSession) {
         let received = match (message, &mut self.attachment) {
             (ToSession::Bound { attachment, jid }, _) => {
-                self.attachment = Some(Attachment::bound(attachment, jid));
+                self.attachment = Some(SessionAttachment::bound(attachment, jid));
                 "bound".to_owned()
             }
             (ToSession::Outbound { attachment, stanza, entry, waiting }, Some(own)) => {
@@ -111,7 +111,7 @@ impl SessionStubActor {
                 "managed".to_owned()
             }
             (ToSession::Resumed(resumed), own) => {
-                *own = Some(Attachment::resumed(&resumed, 0));
+                *own = Some(SessionAttachment::resumed(&resumed, 0));
                 let resend = resumed.resend.iter().map(|copy| String::from_utf8_lossy(&copy.stanza));
                 resend.fold("resumed".to_owned(), |received, stanza| received + &stanza)
             }

@@ -5,10 +5,13 @@ use crate::limits::EARLY_ITEMS_MAX;
 use parking_lot::Mutex;
 use std::sync::OnceLock;
 
+/// The module's former path, which `log.filter` may name.
+const LOG_TARGET: &str = "stentor_runtime::late_handler";
+
 type Handler<T> = Box<dyn Fn(T) + Send + Sync>;
 
 /// Passes items to a handler, and queues those that arrive before it is set.
-pub(crate) struct LateHandler<T> {
+pub(crate) struct BufferingHandler<T> {
     handler: OnceLock<Handler<T>>,
     /// The handler is only set under this lock, so no item stays behind, and none overtakes a queued one.
     early: Mutex<EarlyItems<T>>,
@@ -19,7 +22,7 @@ struct EarlyItems<T> {
     dropped: u64,
 }
 
-impl<T> LateHandler<T> {
+impl<T> BufferingHandler<T> {
     pub(crate) fn new() -> Self {
         Self { handler: OnceLock::new(), early: Mutex::new(EarlyItems { queue: Vec::new(), dropped: 0 }) }
     }
@@ -33,6 +36,7 @@ impl<T> LateHandler<T> {
         let dropped = std::mem::take(&mut early.dropped);
         if dropped > 0 {
             tracing::warn!(
+                target: LOG_TARGET,
                 dropped,
                 "too many requests of entities arrived during the start; some were dropped. Calls of \
                     scripts, or the cleanup after removed accounts, may be missing; please report this as a \
@@ -62,14 +66,14 @@ mod tests {
 
     #[test]
     fn early_items_are_handled_in_order_up_to_the_limit() {
-        let late_handler = LateHandler::<usize>::new();
+        let buffering_handler = BufferingHandler::<usize>::new();
         for item in 0..EARLY_ITEMS_MAX + 5 {
-            late_handler.handle(item);
+            buffering_handler.handle(item);
         }
         let handled = Arc::new(Mutex::new(Vec::new()));
         let recorded = Arc::clone(&handled);
-        late_handler.set(Box::new(move |item| recorded.lock().push(item)));
-        late_handler.handle(EARLY_ITEMS_MAX);
+        buffering_handler.set(Box::new(move |item| recorded.lock().push(item)));
+        buffering_handler.handle(EARLY_ITEMS_MAX);
         assert_eq!(*handled.lock(), (0..=EARLY_ITEMS_MAX).collect::<Vec<_>>());
     }
 }
