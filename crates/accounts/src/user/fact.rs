@@ -33,8 +33,6 @@ pub(crate) enum AccountFact<'a> {
     Removing { knows_services: bool },
     /// The account was removed, and has notified everybody.
     Removed,
-    /// The clients with such names count as earlier starts of an app that now has another name.
-    ClientsReplaced(&'a dyn Fn(&str) -> bool),
     /// The clients with such names were removed from the account.
     ClientsRemoved(&'a dyn Fn(&str) -> bool),
     /// The clients with such names have lost their access, until they log in with the account's password.

@@ -105,7 +105,7 @@ impl Operation for Remove {
         OperationTarget::account(&self.jid).detail(self.id.clone())
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         let Self { jid, id } = self;
         let known = known(context, &jid).await?;
         // The account knows a registration by its name.
@@ -127,9 +127,7 @@ impl Operation for Remove {
                 )));
             }
         };
-        context
-            .send_request(&jid, RemoveDevice { id: whole.into(), keeps_moved_push: caller.is_before_0_4() })
-            .await?;
+        context.send_request(&jid, RemoveDevice { id: whole.into() }).await?;
         Done::OK
     }
 

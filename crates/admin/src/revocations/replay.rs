@@ -221,7 +221,7 @@ impl AdminContext {
             }
             ReplayStep::Role { account, role } => self.set_grant(&parse(&account)?, role).await?,
             ReplayStep::Device { account, id } => {
-                self.send_request(&parse(&account)?, RemoveDevice { id, keeps_moved_push: false }).await?;
+                self.send_request(&parse(&account)?, RemoveDevice { id }).await?;
             }
             ReplayStep::Token { id, .. } => {
                 if let Some(token) = self.token_with_id(&id).await? {

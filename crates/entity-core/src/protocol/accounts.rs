@@ -52,11 +52,7 @@ elements! { "urn:stentor:clients:1";
     /// A resource whose name an installation has chosen.
     ChosenResource = "bound" { resource: String }
     /// Removes an installation, with its tokens, sessions and push registrations. See also [`RESOURCE_ID_PREFIX`].
-    RemoveDevice = "remove" -> () {
-        id: String,
-        /// True if a push registration stays that the installation had first, and that another has now.
-        keeps_moved_push: bool = FlagAttribute("keep-moved-push", "1"),
-    }
+    RemoveDevice = "remove" -> () { id: String }
     /// Disables the account. Without a cause, it is suspended.
     DisableAccount = "disable" -> () { reason: Option<String>, cause: Option<DisableCause> }
     /// Lifts a suspension, leaving, and the login provider's disabling.

@@ -36,7 +36,7 @@ impl Driver {
             Action::LogOut(device) => {
                 self.operator_request(
                     device.person,
-                    RemoveDevice { id: device.resource().to_owned(), keeps_moved_push: false }.to_iq(),
+                    RemoveDevice { id: device.resource().to_owned() }.to_iq(),
                 );
             }
             Action::ChangePassword { by: Actor::Operator, account } => {

@@ -79,7 +79,6 @@ impl AccountListener for PushListener {
     fn on_fact(account: &mut PushView<'_>, fact: AccountFact<'_>) {
         let at = account.now.unix;
         match fact {
-            AccountFact::ClientsReplaced(predicate) => account.forget_first_resources(predicate),
             AccountFact::ClientsRemoved(predicate) => account.remove_registrations(predicate),
             AccountFact::ClientsLoggedOut(predicate) => account.log_out_registrations(predicate),
             AccountFact::PresenceSent(client) if account.existing_state().is_some() => {

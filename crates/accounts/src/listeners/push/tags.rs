@@ -4,7 +4,8 @@
 //!
 //! The suffix depends on the id of the installation, which many apps choose anew at each start. So a new suffix may be
 //! the same phone or another one, and the registration follows it unless there is proof of two phones: the present one
-//! is still connected, or the first one has come back. Removing either the first or the present one ends it.
+//! is still connected, or the first one has come back. Only removing the present one ends it, since an app that is
+//! installed anew leaves its first installation in the list of devices.
 
 use super::PushView;
 use super::xep_0357_push::PushRegistration;

@@ -331,11 +331,10 @@ impl PushView<'_> {
         Ok(())
     }
 
-    /// Removes the registrations whose present or [first](super::tags) resource matches `predicate`.
+    /// Removes the registrations whose resource matches `predicate`. One that has [moved](super::tags) to another stays.
     pub(crate) fn remove_registrations(&mut self, predicate: impl Fn(&str) -> bool) {
-        self.remove_where(|client| {
-            predicate(&client.resource) || client.first_resource().is_some_and(&predicate)
-        });
+        self.remove_where(|client| predicate(&client.resource));
+        self.forget_first_resources(predicate);
         self.store_registrations();
     }
 }

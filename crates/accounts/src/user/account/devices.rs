@@ -113,6 +113,6 @@ fn remove(
     if let Some(index) = request.origin.client() {
         user.reply(index, &request.stanza.result_reply(Some(&payload)), effects);
     }
-    remove_client(user, request.now, &RemoveDevice { id, keeps_moved_push: false }, &records, effects)?;
+    remove_client(user, request.now, &RemoveDevice { id }, &records, effects)?;
     Ok(HandlerResponse::Deferred)
 }

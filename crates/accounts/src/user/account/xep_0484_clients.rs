@@ -7,7 +7,7 @@ use super::access::AccessScope;
 use super::{disabled, trash};
 use crate::user::feature::{IqTarget, ProtocolFeature};
 use crate::user::iq::{HandlerResponse, HandlerResult, IqContinuation, IqRequest, exclusive, respond_with};
-use crate::user::{AccountFact, User, sessions};
+use crate::user::{User, sessions};
 use stentor_auth::limits::TOKEN_TTL_MILLISECONDS;
 use stentor_auth::{Credential, KnownClient, TokenRecord};
 use stentor_engine::{Effects, Now, QueryResult, StoreQuery, StoredRecord};
@@ -234,7 +234,7 @@ pub(super) fn belongs_to(resource: &str, client: &KnownClient) -> bool {
 pub(super) fn remove_client(
     user: &mut User,
     now: Now,
-    RemoveDevice { id, keeps_moved_push }: &RemoveDevice,
+    RemoveDevice { id }: &RemoveDevice,
     records: &[StoredRecord],
     effects: &mut Effects,
 ) -> Result<(), StanzaCondition> {
@@ -259,9 +259,6 @@ pub(super) fn remove_client(
     let is_removed = |resource: &str| {
         names.iter().any(|name| name == resource) || clients.iter().any(|client| belongs_to(resource, client))
     };
-    if *keeps_moved_push {
-        user.emit(now, AccountFact::ClientsReplaced(&is_removed), effects);
-    }
     user.end_access(now, AccessScope::Devices(&is_removed), &removed_error(), effects);
     report_revocation(user, id, effects);
     Ok(())

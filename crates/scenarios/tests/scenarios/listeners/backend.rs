@@ -40,7 +40,7 @@ fn mutes(scenario: &mut Scenario, with: &str, seconds: Option<u64>) -> Option<St
 fn registered_phone_shows_chats_and_rooms_and_its_badge_falls_until_it_is_removed() {
     let mut scenario = new_scenario(true);
     subscribes(&mut scenario);
-    request(&mut scenario, &RemoveDevice { id: "/phone".to_owned(), keeps_moved_push: false });
+    request(&mut scenario, &RemoveDevice { id: "/phone".to_owned() });
     let field = |name, value| format!("<field var='{name}'><value>{value}</value></field>");
     let form = format!(
         "<x xmlns='jabber:x:data' type='submit'>{}{}</x>",
@@ -61,7 +61,7 @@ fn registered_phone_shows_chats_and_rooms_and_its_badge_falls_until_it_is_remove
         scenario.advance_time(4);
         assert_eq!(shown(&mut scenario), [badge]);
     }
-    request(&mut scenario, &RemoveDevice { id: "/tablet".to_owned(), keeps_moved_push: false });
+    request(&mut scenario, &RemoveDevice { id: "/tablet".to_owned() });
     writes(&mut scenario, "3");
     assert_eq!(shown(&mut scenario), [""; 0]);
 }

@@ -28,7 +28,7 @@ fn start() -> Scenario {
 }
 
 fn removes(scenario: &mut Scenario, id: &str) {
-    request(scenario, &RemoveDevice { id: id.to_owned(), keeps_moved_push: false });
+    request(scenario, &RemoveDevice { id: id.to_owned() });
 }
 
 /// Does what `push.register` does.
@@ -180,16 +180,29 @@ fn new_token_replaces_the_registration_of_the_tag() {
 }
 
 #[test]
-fn lost_phone_is_silenced_after_another_with_its_tag_has_logged_in() {
+fn registration_stays_with_the_new_installation_when_the_old_one_is_removed() {
+    for steps in ["register login sleep", "login register close reload"] {
+        for is_repeated in [false, true] {
+            let mut scenario = after(steps);
+            visits(&mut scenario, "b");
+            if is_repeated {
+                registers(&mut scenario, "token");
+            }
+            removes(&mut scenario, "a");
+            scenario.reloads(ALICE);
+            assert_eq!(notifications(&mut scenario, &[]), 1, "{steps}, {is_repeated}");
+            assert_eq!(installations(&mut scenario), ["b"]);
+        }
+    }
+}
+
+#[test]
+fn name_silences_a_lost_phone_after_another_with_its_tag_has_logged_in() {
     let mut scenario = after("register login sleep");
     logs_in(&mut scenario, "b");
-    registers(&mut scenario, "token");
-    removes(&mut scenario, "a");
+    removes(&mut scenario, "/phone");
     assert_eq!(notifications(&mut scenario, &[]), 0);
-    assert_eq!(
-        (sessions(&mut scenario), installations(&mut scenario)),
-        (vec![address("b")], vec!["b".to_owned()])
-    );
+    assert_eq!([sessions(&mut scenario), installations(&mut scenario)], [[""; 0]; 2]);
 }
 
 #[test]

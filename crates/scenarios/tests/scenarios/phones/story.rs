@@ -311,7 +311,7 @@ fn adds_and_removes_a_device(world: &mut World) {
     world.expect_alerts("spare phone", &[&["Both"], &[], &["Both"]]);
     world.scenario.command(
         BEN,
-        EntityCommand::Request(RemoveDevice { id: "/spare".to_owned(), keeps_moved_push: false }.to_iq()),
+        EntityCommand::Request(RemoveDevice { id: "/spare".to_owned() }.to_iq()),
     );
     world.ann_writes("Only one");
     world.ann_says(FAMILY, "Just us");
