@@ -73,8 +73,8 @@ def add_event(schemas: dict[str, Any]) -> None:
 
 # A change of the schemas, and a pattern for the line that must report it.
 PLANTED_BREAKS: list[tuple[Callable[[dict[str, Any]], Any], str]] = [
-    (lambda schemas: schemas["Subject"]["enum"].append("planted"), "/status: added the new `planted` enum value"),
     (lambda schemas: schemas["DisableCause"]["enum"].append("nullable"), "/user.show: .*`nullable` enum value"),
+    (lambda schemas: schemas["Role"]["enum"].append("planted"), "/token.list: added the new `planted` enum value"),
     (lambda schemas: schemas["AccountEvent"]["properties"]["type"]["enum"].append("account.planted"),
      "^/events: added the new `account.planted` enum value"),
     (lambda schemas: schemas["ServerStatus"]["properties"].pop("hosts"), "/status: removed .* property `hosts`"),

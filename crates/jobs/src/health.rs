@@ -37,7 +37,7 @@ pub struct HealthAlert {
     pub text: String,
 }
 
-/// The part of the server that needs attention.
+/// The part of the server that needs attention. Later releases add values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Subject")]

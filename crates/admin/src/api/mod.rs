@@ -130,13 +130,12 @@ async fn run_operation(
     let input = authorized_input(request, body, entry, &caller, context).await?;
     refuse_parameters_in_query(request.query_string(), entry, &input)?;
     let context = context.clone();
-    let written_for = caller.written_for;
     // The operation continues if the client disconnects.
     let task = tokio::spawn(async move { context.dispatch(&caller, entry.metadata.name, input).await });
     let output = task.await.map_err(|_| ControlError::failed())??;
     let mut output = if paged.is_some() { json!({ "entries": output }) } else { output };
     lists::add_paging_keys(&mut output);
-    concerns::close_subjects(&mut output, written_for);
+    concerns::add_parts(&mut output);
     Ok(output)
 }
 

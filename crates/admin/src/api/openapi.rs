@@ -22,6 +22,10 @@ const ERROR_STATUSES: [(&str, &str); 12] = [
     ("504", "The operation timed out. It may have been carried out."),
 ];
 
+/// The schemas to whose values a release may add. They are described as strings with known values, because a generated
+/// client fails on a value that its copy of an `enum` lacks.
+const OPEN_LISTS: &[&str] = &["MemberState", "Subject", "UnsubscribedReason"];
+
 pub(super) fn description() -> Value {
     let offered = OPERATIONS.iter().filter(|entry| !entry.metadata.is_local);
     let settings = SchemaSettings::draft2020_12()
@@ -29,7 +33,7 @@ pub(super) fn description() -> Value {
     let mut named = settings.for_serialize().into_generator();
     let outputs: Vec<_> = offered.map(|entry| (entry, (entry.named_output)(&mut named).to_value())).collect();
     let mut schemas = named.take_definitions(true);
-    concerns::close_subject_schema(&mut schemas);
+    concerns::add_part_schema(&mut schemas);
     let mut paths = Map::new();
     for (entry, output) in outputs {
         let name = entry.metadata.name;
@@ -80,6 +84,13 @@ pub(super) fn description() -> Value {
         },
     });
     write_choices_as_enums(&mut description);
+    for name in OPEN_LISTS {
+        if let Some(Value::Object(schema)) = description.pointer_mut(&format!("/components/schemas/{name}"))
+            && let Some(known) = schema.remove("enum")
+        {
+            schema.insert("examples".to_owned(), known);
+        }
+    }
     description
 }
 

@@ -10,7 +10,7 @@ use stentor_runtime::RuntimeHandle;
 use crate::backups::BackupStatus;
 use crate::cli::{CliError, CliSession, duration};
 use crate::limits::SHUTDOWN_TIMEOUT;
-use crate::monitor::{AlertSubject, HealthAlert, is_restart_alert};
+use crate::monitor::{HealthAlert, is_restart_alert};
 use crate::{
     AdminContext, AdminRole, Caller, Done, Operation, OperationEffect, OperationMetadata, OperationResult,
     OperationTarget, ServerPhase,
@@ -89,7 +89,7 @@ impl Operation for Status {
 
     async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<ServerStatus> {
         let (_, _, sessions) = context.administration.count().await;
-        let concerns = with_subjects_of_0_1(context.alerts().await);
+        let concerns = context.alerts().await;
         let config = context.config();
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -127,21 +127,8 @@ impl Operation for Status {
         let unfinished = "upgrade:   not finished, see `stentor cluster upgrade status`";
         lines.extend(status.is_upgrading.then(|| unfinished.to_owned()));
         lines.extend(status.concerns.iter().map(format_alert));
-        lines.dedup();
         lines
     }
-}
-
-/// Repeats an alert about a block list with the subject that it had in 0.1, which monitoring scripts may look for.
-fn with_subjects_of_0_1(alerts: Vec<HealthAlert>) -> Vec<HealthAlert> {
-    let mut all = Vec::new();
-    for alert in alerts {
-        if alert.subject == AlertSubject::BlockList {
-            all.push(HealthAlert { subject: AlertSubject::Job, ..alert.clone() });
-        }
-        all.push(alert);
-    }
-    all
 }
 
 /// The age of the last good backup, such as `3h 12m ago`.

@@ -21,7 +21,7 @@ fn status_names_the_account_whose_queue_refuses_messages() {
     assert!(!is_reported());
     send();
     wait_for("the alert", is_reported);
-    assert_eq!(subject(api.call("status", json!({}))), Some(json!(["other", "queue"])));
+    assert_eq!(subject(api.call("status", json!({}))), Some(json!(["queue", "queue"])));
     assert_eq!(subject(api.server.run_json(&["status"])), Some(json!(["queue", null])));
     let output = api.server.command(&["status"]);
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

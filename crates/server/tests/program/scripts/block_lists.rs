@@ -85,7 +85,7 @@ fn lists_follow_their_sources_and_exempt_contacts_and_members() {
     );
     let concerns = server.run_json(&["status"])["concerns"].to_string();
     assert!(
-        concerns.contains(r#""subject":"block-list""#) && concerns.contains(r#""subject":"job""#),
+        concerns.contains(r#""subject":"block-list""#) && !concerns.contains(r#""subject":"job""#),
         "{concerns}"
     );
     assert_contains(&run(&server, &format!("s2s blocked {TYBALT}")).unwrap(), "is on the list hashes");
