@@ -6,7 +6,6 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_config::ScriptConfig;
-use stentor_engine::InterfaceVersion;
 use stentor_xmpp::BareJid;
 use tokio::sync::watch;
 
@@ -89,8 +88,6 @@ pub struct Caller {
     pub domain: Option<String>,
     /// When its token or its role expires, in milliseconds since 1970 UTC.
     pub expires: Option<u64>,
-    /// The release that its token declares.
-    pub written_for: Option<InterfaceVersion>,
     /// The permits of its request. See [`AdminContext::admit`](crate::AdminContext::admit).
     pub permits: Option<Arc<RequestPermits>>,
     /// Receives the progress of a long operation.
@@ -100,12 +97,7 @@ pub struct Caller {
 impl Caller {
     /// A caller that wants no progress.
     pub fn new(identity: CallerIdentity, role: AdminRole, domain: Option<String>) -> Self {
-        Self { identity, role, domain, expires: None, written_for: None, permits: None, progress: None }
-    }
-
-    /// True if its token declares a release before 0.4, whose results it then gets where the two conflict.
-    pub fn is_before_0_4(&self) -> bool {
-        InterfaceVersion::is_before_0_4(self.written_for)
+        Self { identity, role, domain, expires: None, permits: None, progress: None }
     }
 
     /// The caller of the control socket, who may do everything.

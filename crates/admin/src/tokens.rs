@@ -6,7 +6,7 @@
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use stentor_engine::{CommandReply, InterfaceVersion};
+use stentor_engine::CommandReply;
 use stentor_entity_core::DomainTable;
 use stentor_entity_core::registry::RegistryRequest;
 use subtle::ConstantTimeEq;
@@ -37,7 +37,7 @@ pub struct ApiToken {
     domain_generation: Option<u64>,
     /// When it expires. `None` if it lasts until it is revoked.
     pub expires: Option<u64>,
-    /// The name of the release for which its holder was written. From format level 7.
+    /// The release that a token from 0.5.0 has declared. It is only listed, so that an operator finds that program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written_for: Option<String>,
     /// SHA-256 of the whole token.
@@ -178,13 +178,8 @@ impl AdminContext {
         let is_valid = !token.is_expired()
             && self.is_scope_served(token.domain.as_deref())
             && !token.is_for_removed_domain(&self.hosts().domains);
-        let written_for = token.written_for.as_deref().and_then(InterfaceVersion::from_name);
         let ApiToken { id, name, role, domain, expires, .. } = token;
-        is_valid.then(|| Caller {
-            expires,
-            written_for,
-            ..Caller::new(CallerIdentity::Token { id, name }, role, domain)
-        })
+        is_valid.then(|| Caller { expires, ..Caller::new(CallerIdentity::Token { id, name }, role, domain) })
     }
 
     /// The tokens after an id: those of a domain, or all.

@@ -106,24 +106,11 @@ impl Operation for List {
         OperationTarget::account(&self.jid).continued(self.after.is_some())
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
         context.send_command(&self.jid, EntityCommand::Describe).await?;
-        let mut request = ListChats { after: self.after, limit: self.limit, is_only_unread: self.unread };
-        let mut chats: Vec<ChatEntry> = Vec::new();
-        loop {
-            let page = context.send_request(&self.jid, request).await?;
-            let wanted = chats.len() + page.chats.len();
-            chats.extend(page.chats.into_iter().map(ChatEntry::from));
-            // Before 0.4, each chat had a message.
-            if caller.is_before_0_4() {
-                chats.retain(|chat| !chat.last_id.is_empty());
-            }
-            if page.next.is_none() || chats.len() == wanted {
-                return Ok(CursorPage::from_entries(chats, page.next));
-            }
-            let limit = (wanted - chats.len()).try_into().ok();
-            request = ListChats { after: page.next, limit, is_only_unread: self.unread };
-        }
+        let request = ListChats { after: self.after, limit: self.limit, is_only_unread: self.unread };
+        let page = context.send_request(&self.jid, request).await?;
+        Ok(CursorPage::from_entries(page.chats.into_iter().map(ChatEntry::from).collect(), page.next))
     }
 
     fn format_output(&self, page: &Self::Output) -> Vec<String> {

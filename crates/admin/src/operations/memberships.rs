@@ -112,12 +112,8 @@ impl Operation for Groups {
         OperationTarget::account(&self.jid)
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        let mut groups = context.send_request(&self.jid, ListAccountGroups {}).await?.addresses;
-        // Before 0.4, a deleted account was in no group until it was restored.
-        if caller.is_before_0_4() && context.pending_deletion(&self.jid).await?.is_some() {
-            groups.clear();
-        }
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Self::Output> {
+        let groups = context.send_request(&self.jid, ListAccountGroups {}).await?.addresses;
         Ok(AddressEntry::paginate(groups, self.after))
     }
 

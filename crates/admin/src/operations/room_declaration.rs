@@ -213,7 +213,7 @@ impl Operation for Set {
         let declared =
             declared.ok_or_else(|| ControlError::unexpected("the room did not confirm its settings"))?;
         let mut warnings = room_warnings(&declaration, &declared);
-        let mut members = settled_members(context, caller, &self.room, named).await?;
+        let mut members = settled_members(context, &self.room, named).await?;
         for member in &mut members {
             if erased.contains(&member.jid) {
                 member.reason = Some(UnsubscribedReason::NoAccount);
@@ -299,7 +299,7 @@ async fn declare(
     }
     let profile = if is_local { context.profile_summary(&jid).await? } else { None };
     let has_no_account = is_local && profile.is_none();
-    if has_no_account && !caller.is_before_0_4() && erasure::may_be_erased(context, &jid).await? {
+    if has_no_account && erasure::may_be_erased(context, &jid).await? {
         return Ok(None);
     }
     let default_nick = match (&person.nickname, profile) {

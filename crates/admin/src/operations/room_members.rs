@@ -18,7 +18,7 @@ use crate::limits::{
     CONCURRENT_PROFILE_READS_MAX, SUBSCRIPTION_POLL_INTERVAL_MAX, SUBSCRIPTION_POLL_INTERVAL_MIN,
     SUBSCRIPTION_WAIT,
 };
-use crate::{AdminContext, Caller, ControlError, OperationResult};
+use crate::{AdminContext, ControlError, OperationResult};
 
 /// A person's state in a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -113,7 +113,6 @@ impl From<RoomMemberDescription> for RoomMemberState {
 /// The states of these people, once their accounts and the scripts have responded, or after [`SUBSCRIPTION_WAIT`].
 pub(super) async fn settled_members(
     context: &AdminContext,
-    caller: &Caller,
     room: &BareJid,
     people: Vec<String>,
 ) -> OperationResult<Vec<RoomMemberState>> {
@@ -135,9 +134,6 @@ pub(super) async fn settled_members(
         let members =
             described.ok_or_else(|| ControlError::unexpected("the room did not describe its members"))?.all;
         if !members.iter().any(is_open) || start.elapsed() >= SUBSCRIPTION_WAIT {
-            if caller.is_before_0_4() {
-                return Ok(members.into_iter().map(Into::into).collect());
-            }
             let members = members.into_iter().map(|member| with_account_state(context, member.into()));
             return stream::iter(members).buffered(CONCURRENT_PROFILE_READS_MAX).try_collect().await;
         }

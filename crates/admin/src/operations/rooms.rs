@@ -234,7 +234,7 @@ impl Operation for Affiliate {
         if !is_member || !caller.has_rights(AdminRole::Read, Some(self.person.domain())) {
             return Ok(done);
         }
-        let members = settled_members(context, caller, &self.room, vec![self.person.to_string()]).await?;
+        let members = settled_members(context, &self.room, vec![self.person.to_string()]).await?;
         Ok(Done { warnings: members.iter().filter_map(RoomMemberState::warning).collect(), ..done })
     }
 

@@ -98,7 +98,7 @@ impl Operation for Subscribe {
         OperationTarget::room(&self.room).with_domain(self.jid.domain()).with_subject(&self.jid)
     }
 
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult {
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult {
         require_room_service(context, &self.room)?;
         let nickname = self.nickname.as_deref().or(self.jid.local()).unwrap_or_default();
         let address = self.room.with_resource(nickname.trim());
@@ -115,7 +115,7 @@ impl Operation for Subscribe {
             request = request.open("event", ns::MUCSUB).attr("node", node).close();
         }
         context.request_as((&self.jid, Some(&self.room)), IqType::Set, &request.build()).await?;
-        match settled_members(context, caller, &self.room, vec![self.jid.to_string()]).await?.pop() {
+        match settled_members(context, &self.room, vec![self.jid.to_string()]).await?.pop() {
             Some(member) if member.reason == Some(UnsubscribedReason::Pending) => {
                 Ok(Done { done: true, warnings: member.warning().into_iter().collect() })
             }

@@ -3,7 +3,6 @@
 use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::InterfaceVersion;
 
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
@@ -32,9 +31,10 @@ pub struct Create {
     #[arg(long)]
     #[schemars(range(min = 1, max = TOKEN_DAYS_MAX))]
     pub days: Option<u16>,
-    /// The release for which the token's program was written, such as 0.3. It keeps that release's results [default: the newest]
-    #[arg(long, value_name = "RELEASE")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Has no effect: all tokens get the same results
+    #[arg(long, hide = true)]
+    #[serde(default, skip_serializing)]
+    #[schemars(extend("deprecated" = true))]
     pub written_for: Option<String>,
 }
 
@@ -81,17 +81,10 @@ impl Operation for Create {
                 "a token must expire after 1 to {TOKEN_DAYS_MAX} days"
             )));
         }
-        if let Some(name) = &self.written_for
-            && InterfaceVersion::from_name(name).is_none()
-        {
-            let allowed = InterfaceVersion::allowed_names();
-            return Err(ControlError::bad_request(format!("written_for is {name:.64?}; allowed: {allowed}")));
-        }
         let domain = limit(context, caller, self.domain)?;
         let (mut token, text) = ApiToken::new(self.name, self.role, domain, &context.hosts().domains)?;
         let wanted = self.days.map(|days| token.created + u64::from(days) * 24 * 3_600_000);
         token.expires = wanted.into_iter().chain(caller.expires).min();
-        token.written_for = self.written_for;
         context.store_token(&token).await?;
         Ok(CreatedToken { id: token.id, token: text, expires: token.expires.map(AdminContext::timestamp) })
     }
@@ -135,7 +128,8 @@ pub struct TokenEntry {
     pub id: String,
     /// The token's name.
     pub name: String,
-    /// The release that the token declares.
+    /// The release that a token from 0.5.0 has declared. It has no effect.
+    #[schemars(extend("deprecated" = true))]
     pub written_for: Option<String>,
     /// The token's role.
     pub role: AdminRole,

@@ -66,8 +66,7 @@ impl Operation for CreateAccountsFromCsv {
         let host = context.scope(self.host.as_ref(), caller)?.unwrap_or_else(|| context.first_host());
         let changed =
             ChangedAccounts { host: self.host.is_some().then(|| host.clone()), ..ChangedAccounts::default() };
-        let Self { file, dry_run, .. } = self;
-        let skips_deleted = self.skip_deleted || caller.is_before_0_4();
+        let Self { file, dry_run, skip_deleted, .. } = self;
         let sheet =
             tokio::task::spawn_blocking(move || AccountSheet::parse(&file.text, SheetKind::Accounts)).await;
         let AccountSheet { rows, account_column, has_passwords, ignored, .. } =
@@ -122,7 +121,7 @@ impl Operation for CreateAccountsFromCsv {
                     Err(problem) => report.add_bad(BadRow { line: row.line, jid: shown, problem }),
                 }
             }
-            let good = report.skip_deleted(context, good, skips_deleted).await?;
+            let good = report.skip_deleted(context, good, skip_deleted).await?;
             let accounts = report.create(context, caller, good).await?;
             report.add_details(context, caller, &accounts, &mut groups).await?;
             caller.report_progress(format!(

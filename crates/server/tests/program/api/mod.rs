@@ -4,6 +4,7 @@ mod accounts;
 mod chat_changes;
 mod chats;
 mod dashboard;
+mod declared_release;
 mod devices;
 mod erasure;
 mod export;
@@ -21,7 +22,6 @@ mod sending;
 mod standard;
 mod subscribers;
 mod tenants;
-mod versions;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
