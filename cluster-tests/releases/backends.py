@@ -90,9 +90,8 @@ url = "{BACKEND_URL}"
 secret_file = "webhook.secret"
 events = {json.dumps(event_types(session.release))}
 text = true
-{session.declaration}
 """)
-    session.is_named_by_check = "written_for" in server.must("check")
+    server.must("check")
 
     def events() -> dict[str, list[Any]]:
         by_id = {event["id"]: event for request in requests for event in request["events"]}

@@ -38,7 +38,7 @@ def scripts_of(release: Release) -> dict[str, str]:
 def start(session: Session, text: str) -> Server:
     """The comment at the top of a script has its settings."""
     settings = "\n".join(re.findall(r"^--     (\w+ = .*)$", text, re.MULTILINE))
-    Path("rule.luau").write_text(f"{text}\n{session.declaration}\n")
+    Path("rule.luau").write_text(text)
     server = Server(session.program, f"""{JWT_SETTINGS if "claims" in text else 'registration = "open"'}
 {ADMIN_SETTINGS}
 [web]
@@ -49,7 +49,7 @@ name = "rule"
 file = "rule.luau"
 {re.sub(r'https://[^"]*', BACKEND_URL, settings)}
 """)
-    session.is_named_by_check = "written_for" in server.must("check")
+    server.must("check")
     return server
 
 

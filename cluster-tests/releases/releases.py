@@ -73,14 +73,12 @@ def play_here(job: dict[str, Any]) -> None:
     """Plays a session in the current folder, and prints what has come of it."""
     release = Release(job["commit"]) if job["commit"] else NextRelease()
     session = Session(job["name"], release, job["program"], job.get("recorded"))
-    if job.get("is_declared"):
-        session.declaration = f'written_for = "{release.version()}"'
     session.keeps_results = bool(job["commit"])
     (sessions_of(release) | {"description": description.play})[session.name](session)
     if not session.results:
         sys.exit("the session has no result")
     print(json.dumps({"results": session.results, "differences": list(session.differences()),
-                      "is_named_by_check": session.is_named_by_check, REACHED: sorted(session.reached)}))
+                      REACHED: sorted(session.reached)}))
 
 
 def play_isolated(**job: Any) -> dict[str, Any]:
@@ -157,10 +155,7 @@ def check(program: str, pattern: str = "") -> None:
     def differences_of(name: str) -> list[str]:
         job = {"commit": previous_release(), "name": name, "program": program, "recorded": recorded[name]}
         recorded[name].pop(REACHED, None)
-        unchanged = play_isolated(**job)
-        if not unchanged["is_named_by_check"]:
-            return unchanged["differences"]
-        return unchanged["differences"] + play_isolated(**job, is_declared=True)["differences"]
+        return play_isolated(**job)["differences"]
 
     found, failed = [], 0
     with ThreadPoolExecutor(CONCURRENCY) as pool:

@@ -94,7 +94,6 @@ def app_settings(release: Release) -> str:
     else:
         text = (HERE / "../../config/app.toml").read_text()
         text = re.sub(r"(?m)^(direct_chats|upload.keep_after_deletion) =.*", "", text)
-        text = re.sub(r'written_for = ".*"', f'written_for = "{release.version()}"', text)
     return text.replace("localhost", DOMAIN)
 
 

@@ -95,10 +95,6 @@ class NextRelease(Release):
 class Session:
     """Collects the results of steps, and the streams of what arrives by itself. `recorded` has the release's."""
 
-    # The line that an operator has added to a script or a webhook, on the advice of `stentor check`.
-    declaration = ""
-    # True if `stentor check` has given that advice.
-    is_named_by_check = False
     # False if only `reached` counts, so that the session need not pause.
     keeps_results = True
 
@@ -151,7 +147,7 @@ class Session:
     def differences_of(self, label: str) -> Iterator[str]:
         if self.recorded is None:
             return
-        path = f"{self.name}{', declared' if self.declaration else ''} > {label}"
+        path = f"{self.name} > {label}"
         if label not in self.results:
             yield f"{path}: was not played"
         elif label.startswith("all "):
