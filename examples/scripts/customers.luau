@@ -2,8 +2,6 @@
 --
 --     options = { customers = "customers.example.org", backend = "backend@example.org" }
 
-written_for = "0.4"
-
 function received(stanza, it)
     local sender = bare(stanza.from)
     if sender:match("^device%-") and it.account ~= options.backend then

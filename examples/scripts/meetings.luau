@@ -4,8 +4,6 @@
 --     role = "moderate"
 --     options = { seconds = 3600 }
 
-written_for = "0.4"
-
 events = { "room.created" }
 
 local function is_meeting(room)

@@ -4,8 +4,6 @@
 --     services = { moderation = "https://moderation.example.org/check" }
 --     on_failure = "allow"
 
-written_for = "0.4"
-
 function sent(message, it)
     if not message.body then
         return

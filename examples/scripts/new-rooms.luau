@@ -3,8 +3,6 @@
 --
 --     services = { backend = "https://backend.example.org/rooms" }
 
-written_for = "0.4"
-
 function room_create(it)
     local answer = ask("backend", { room = it.room, creator = it.person })
     if answer.refusal then

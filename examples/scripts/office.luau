@@ -2,8 +2,6 @@
 --
 --     options = { office = "192.0.2.0/24" }
 
-written_for = "0.4"
-
 local reserved = regex("^(admin|root|support|abuse|postmaster)")
 
 function register(it)

@@ -2,8 +2,6 @@
 --
 --     <iq type='set' id='1'><remind xmlns='urn:example:reminders' seconds='600'>Tea</remind></iq>
 
-written_for = "0.4"
-
 namespaces = { "urn:example:reminders" }
 
 function request(iq)

@@ -1,7 +1,5 @@
 -- In its first week, an account may begin chats with five strangers an hour.
 
-written_for = "0.4"
-
 function sent(message, it)
     if it.age > 7 * 86400 or it.is_contact or message.type == "groupchat" or not message.body then
         return

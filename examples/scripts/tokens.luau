@@ -2,8 +2,6 @@
 --
 --     { "sub": "juliet", "room": "ball", "moderator": true }
 
-written_for = "0.4"
-
 function room_enter(it)
     local claims = it.claims or {}
     if claims.room ~= "*" and claims.room ~= it.room:match("^[^@]+") then

@@ -3,8 +3,6 @@
 --     role = "administer"
 --     options = { contact = "support@example.org", room = "lobby@rooms.example.org" }
 
-written_for = "0.4"
-
 events = { "account.created" }
 
 function event(it)

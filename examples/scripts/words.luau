@@ -2,8 +2,6 @@
 --
 --     options = { words = ["casino", "lottery"] }
 
-written_for = "0.4"
-
 -- An empty pattern would match everywhere. `\b\B` matches nowhere.
 local choices = if #options.words > 0 then table.concat(options.words, "|") else "\\b\\B"
 local words = regex(`(?i)\\b({choices})\\b`)

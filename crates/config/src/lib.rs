@@ -21,6 +21,7 @@ mod components;
 mod control;
 mod data;
 mod dates;
+mod declared_release;
 mod delegated;
 mod diagnostic;
 mod duplicates;

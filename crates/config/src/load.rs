@@ -8,8 +8,8 @@ use super::limits::{CONFIG_BYTES_MAX, SOCKET_PATH_BYTES_MAX};
 use super::setting::ConfigReader;
 use super::tree::ConfigTable;
 use super::{
-    Config, acme, backups, certificate, cluster, components, data, encoding, listen, listeners, login,
-    misnamed_variables, push_app, s3, script, secrets, store, tree, webhook,
+    Config, acme, backups, certificate, cluster, components, data, declared_release, encoding, listen,
+    listeners, login, misnamed_variables, push_app, s3, script, secrets, store, tree, webhook,
 };
 
 /// A configuration that the server can run on.
@@ -56,7 +56,7 @@ impl Config {
     ) -> Result<(LoadedConfig, ConfigTable), ConfigError> {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let (mut config, mut diagnostics, root) = read(path, &text, parse_toml(path, &text)?, environment);
+        let (mut config, mut diagnostics, root) = read(path, parse_toml(path, &text)?, environment);
         diagnostics.extend(script::load(&mut config, &root));
         for (index, host) in config.hosts.iter().enumerate() {
             let node = root.get("host").and_then(|hosts| hosts.item(index));
@@ -97,6 +97,7 @@ impl Config {
             diagnostic.severity = DiagnosticSeverity::Error;
         }
         diagnostics.extend(data::check(&config));
+        diagnostics.extend(declared_release::check(&config, &root));
         diagnostics.extend(backups::check_folder(&config));
         diagnostics.extend(s3::probe_bucket(&config.s3, &root));
         finish(path, config, diagnostics)
@@ -124,7 +125,7 @@ impl Config {
         let text =
             read_file(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
         let (root, syntax_error) = tree::parse(&text);
-        let (config, diagnostics, _) = read(path, &text, root, environment);
+        let (config, diagnostics, _) = read(path, root, environment);
         let diagnostics = syntax_error.map_or(diagnostics, |error| vec![error]);
         Ok((config.control.socket, ConfigDiagnostics::new(path, diagnostics)))
     }
@@ -135,7 +136,7 @@ impl Config {
         text: &str,
         environment: &[(String, String)],
     ) -> Result<LoadedConfig, ConfigError> {
-        let (config, diagnostics, _) = read(path, text, parse_toml(path, text)?, environment);
+        let (config, diagnostics, _) = read(path, parse_toml(path, text)?, environment);
         finish(path, config, diagnostics)
     }
 }
@@ -158,7 +159,6 @@ fn parse_toml(path: &Path, text: &str) -> Result<ConfigTable, ConfigError> {
 /// Returns the configuration, its diagnostics, and the tree with the values of the environment.
 fn read(
     path: &Path,
-    text: &str,
     mut root: ConfigTable,
     environment: &[(String, String)],
 ) -> (Config, Vec<ConfigDiagnostic>, ConfigTable) {
@@ -167,7 +167,6 @@ fn read(
     misnamed_variables::check(environment, &mut reader.diagnostics);
     let mut config: Config = reader.read_section(&root, &SourceLocation::Whole);
     config.add_default_profile();
-    webhook::correct_generated_version(&mut config, &root, text);
     config.resolve(path.parent().unwrap_or(Path::new("")));
     check_socket(&config, &root, &mut reader);
     listeners::adapt_defaults(&mut config, &root, &mut reader);

@@ -11,8 +11,7 @@ use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::rule::{ChoiceRule, IntegerRule, ListSettingRule, OptionalRule, PathRule, TextRule};
 use super::setting::{ConfigReader, ConfigSection, FieldBinding, SectionRule, SettingSpec, ValueRule, live};
 use super::tree::{ConfigNode, ConfigTable, ConfigValue};
-use super::webhook::VERSIONS;
-use super::{Config, HostConfig, RegistrationPolicy};
+use super::{Config, HostConfig, RegistrationPolicy, declared_release};
 
 const PROVIDERS: &[(&str, LoginProviderKind)] = &[
     ("local", LoginProviderKind::Local),
@@ -47,14 +46,11 @@ impl ConfigSection for LoginSettings {
             "recheck_seconds",
             &FieldBinding(|settings: &mut Self| &mut settings.recheck_seconds, seconds(24 * 3_600)),
         ),
-        live(
-            "written_for",
-            &FieldBinding(|settings: &mut Self| &mut settings.written_for, OptionalRule(VERSIONS)),
-        ),
         live("ldap", &FieldBinding(|settings: &mut Self| &mut settings.ldap, SectionRule)),
         live("jwt", &FieldBinding(|settings: &mut Self| &mut settings.jwt, SectionRule)),
         live("http", &FieldBinding(|settings: &mut Self| &mut settings.http, SectionRule)),
     ];
+    const IGNORED: &'static [&'static str] = &[declared_release::KEY];
 }
 
 impl ConfigSection for JwtSettings {

@@ -134,7 +134,7 @@ impl ScriptConfig {
     }
 
     /// The name of its file in errors. It has no folder, since Luau truncates longer names.
-    fn file_name(&self) -> Cow<'_, str> {
+    pub(super) fn file_name(&self) -> Cow<'_, str> {
         self.file.file_name().unwrap_or_default().to_string_lossy()
     }
 
@@ -258,10 +258,8 @@ pub(super) fn load(config: &mut Config, root: &ConfigTable) -> Vec<ConfigDiagnos
                 Err(_) => Err("is not UTF-8".to_owned()),
             };
             match compiled {
-                Ok(compiled) => {
-                    for warning in
-                        stentor_scripting::warnings(script.source(&script.file_name()), &compiled.manifest)
-                    {
+                Ok(_) => {
+                    for warning in stentor_scripting::warnings(script.source(&script.file_name())) {
                         file_checker.report(DiagnosticSeverity::Warning, "file", warning, "");
                     }
                 }

@@ -56,6 +56,8 @@ pub(super) trait ConfigSection: Clone + Default + 'static {
     const SETTINGS: &'static [SettingSpec<Self>];
     /// The keys that have no default.
     const REQUIRED: &'static [&'static str] = &[];
+    /// The keys of the previous release that are accepted, and have no effect.
+    const IGNORED: &'static [&'static str] = &[];
 
     /// Sets the defaults that depend on which other settings the table has.
     fn apply_dependent_defaults(&mut self, _table: &ConfigTable) {}
@@ -283,6 +285,7 @@ impl ConfigReader {
             let setting = C::SETTINGS.iter().find(|setting| setting.key == entry.key);
             self.within(&entry.key, |reader| match setting {
                 Some(setting) => setting.field.read(&mut config_section, &entry.node, reader),
+                None if C::IGNORED.contains(&entry.key.as_str()) => {}
                 None => reader.report_unknown_key::<C>(&entry.key, &entry.key_location),
             });
         }

@@ -47,8 +47,12 @@ fn default_with_hosts_of(config: &Config) -> Config {
     });
     expected.push_apps = named.collect();
     let given = config.webhooks.iter().cloned();
-    let named = given.map(|WebhookConfig { name, url, secret_file, written_for, authority, .. }| {
-        WebhookConfig { name, url, secret_file, written_for, authority, ..Default::default() }
+    let named = given.map(|WebhookConfig { name, url, secret_file, authority, .. }| WebhookConfig {
+        name,
+        url,
+        secret_file,
+        authority,
+        ..Default::default()
     });
     expected.webhooks = named.collect();
     let given = config.scripts.iter().cloned();
@@ -83,11 +87,7 @@ fn default_with_hosts_of(config: &Config) -> Config {
 
 /// The default settings of a provider, with those of `given` that have no default.
 fn with_examples_of(given: LoginSettings) -> LoginSettings {
-    let mut login = LoginSettings {
-        authority: given.authority,
-        written_for: given.written_for,
-        ..LoginSettings::default()
-    };
+    let mut login = LoginSettings { authority: given.authority, ..LoginSettings::default() };
     let user_claim = login.jwt.user_claim;
     let session_seconds = login.jwt.session_seconds;
     login.jwt = stentor_logins::JwtSettings { user_claim, session_seconds, ..given.jwt };

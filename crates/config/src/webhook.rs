@@ -4,13 +4,11 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::webhooks::WebhookEventKind;
 use zeroize::Zeroizing;
 
-use super::Config;
 use super::certificate::{FileChecker, FileSensitivity};
-use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity, SourceLocation};
+use super::diagnostic::{ConfigDiagnostic, DiagnosticSeverity};
 use super::host::change;
 use super::limits::{HOSTS_MAX, WEBHOOK_SECRETS_MAX};
 use super::named_sections::{NamedSection, SectionNameRule};
@@ -21,6 +19,7 @@ use super::setting::{
 };
 use super::tree::{ConfigNode, ConfigTable};
 use super::urls::is_http_origin;
+use super::{Config, declared_release};
 
 const SECRETS: &str = "a file with one secret per line: whsec_ followed by 24 to 64 random bytes in base64";
 
@@ -39,8 +38,8 @@ pub struct WebhookConfig {
     pub domains: Vec<String>,
     /// True if events include the text that users wrote.
     pub text: bool,
-    /// The release for which the receiver was written.
-    pub written_for: Option<InterfaceVersion>,
+    /// The release that the section names. It has no effect, but members of 0.5.0 compare it with their own.
+    pub declared_release: Option<String>,
     /// The PEM file with the CAs to trust for the endpoint's certificate. `None` means the system's CAs.
     pub authority: Option<PathBuf>,
     /// The timeout for one request.
@@ -64,7 +63,7 @@ impl Default for WebhookConfig {
                 .collect(),
             domains: Vec::new(),
             text: false,
-            written_for: None,
+            declared_release: None,
             authority: None,
             answer_seconds_max: 15,
             batch_events_max: 100,
@@ -78,8 +77,6 @@ const EVENTS: ListSettingRule<ChoiceRule<WebhookEventKind>> =
 pub(super) const DOMAINS: ListSettingRule<DomainRule> =
     ListSettingRule { item: DomainRule, min: 0, max: HOSTS_MAX };
 const RESPONSE_TIMEOUT_RULE: IntegerRule = IntegerRule { min: 1, max: 120, unit: "seconds" };
-const COMMENT_OF_0_4: &str = "# Later releases keep sending the events that this release sends.";
-pub(super) const VERSIONS: ChoiceRule<InterfaceVersion> = ChoiceRule(InterfaceVersion::NAMED);
 const BATCH: IntegerRule = IntegerRule { min: 1, max: 1_000, unit: "events" };
 const BACKLOG: IntegerRule = IntegerRule { min: 64 << 10, max: 1 << 40, unit: "bytes" };
 
@@ -91,10 +88,6 @@ impl ConfigSection for WebhookConfig {
         live("events", &FieldBinding(|config: &mut Self| &mut config.events, EVENTS)),
         live("domains", &FieldBinding(|config: &mut Self| &mut config.domains, DOMAINS)),
         live("text", &FieldBinding(|config: &mut Self| &mut config.text, BoolRule)),
-        live(
-            "written_for",
-            &FieldBinding(|config: &mut Self| &mut config.written_for, OptionalRule(VERSIONS)),
-        ),
         live("authority", &FieldBinding(|config: &mut Self| &mut config.authority, OptionalRule(PathRule))),
         live(
             "answer_seconds_max",
@@ -104,6 +97,12 @@ impl ConfigSection for WebhookConfig {
         live("backlog_bytes_max", &FieldBinding(|config: &mut Self| &mut config.backlog_bytes_max, BACKLOG)),
     ];
     const REQUIRED: &'static [&'static str] = &["name", "url", "secret_file"];
+    const IGNORED: &'static [&'static str] = &[declared_release::KEY];
+
+    fn apply_dependent_defaults(&mut self, table: &ConfigTable) {
+        self.declared_release =
+            table.get(declared_release::KEY).and_then(ConfigNode::text).map(str::to_owned);
+    }
 }
 
 impl WebhookConfig {
@@ -116,8 +115,7 @@ impl WebhookConfig {
         self.authority = self.authority.as_ref().map(|path| base.join(path));
     }
 
-    /// The settings that decide which events are made, in a form that does not depend on the order of lists. It omits
-    /// `written_for`, so that a member that has it can join those of 0.2.
+    /// The settings that decide which events are made, in a form that does not depend on the order of lists.
     pub(super) fn event_filter_key(&self) -> String {
         let mut events: Vec<_> = self.events.iter().map(|kind| kind.name()).collect();
         let mut domains = self.domains.clone();
@@ -263,7 +261,7 @@ pub(super) fn check_secrets(file_checker: &mut FileChecker<'_>, path: &Path) {
     }
 }
 
-/// Returns the diagnostics for the files that webhooks name, and for receivers whose release matters and is unknown.
+/// Returns the diagnostics for the files that webhooks name.
 pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiagnostic> {
     let mut diagnostics = Vec::new();
     for (index, webhook) in config.webhooks.iter().enumerate() {
@@ -275,35 +273,9 @@ pub(super) fn check_files(config: &Config, root: &ConfigTable) -> Vec<ConfigDiag
         if webhook.authority.is_some() {
             file_checker.check_ca_files("authority", webhook.authority.as_slice());
         }
-        if webhook.written_for.is_none() && webhook.events.iter().any(|kind| kind.depends_on_version()) {
-            let message = "is not set, so the receiver gets the notices of rooms as messages, which 0.1 did not send, and \
-                           no room.message for a new subject, which 0.2 sent. Set it to the release for which the \
-                           receiver was written";
-            file_checker.report(
-                DiagnosticSeverity::Warning,
-                "written_for",
-                message.to_owned(),
-                &VERSIONS.allowed(),
-            );
-        }
         diagnostics.extend(file_checker.diagnostics);
     }
     diagnostics
-}
-
-/// Corrects the `written_for` that `stentor init --for app` of 0.4.0 wrote. It is "0.3", which then meant the same as
-/// "0.4". Only the comment above it tells this file from one whose receiver was written for 0.3.0.
-pub(super) fn correct_generated_version(config: &mut Config, root: &ConfigTable, text: &str) {
-    for (index, webhook) in config.webhooks.iter_mut().enumerate() {
-        let node = root.get("webhook").and_then(|webhooks| webhooks.item(index)?.get("written_for"));
-        let Some(SourceLocation::File { line, .. }) = node.map(|node| &node.location) else { continue };
-        let comment = line.checked_sub(2).and_then(|above| text.lines().nth(above));
-        if webhook.written_for == Some(InterfaceVersion::V0_3)
-            && comment.map(str::trim) == Some(COMMENT_OF_0_4)
-        {
-            webhook.written_for = Some(InterfaceVersion::V0_4);
-        }
-    }
 }
 
 /// Reports a service domain in the `domains` filter of a webhook or a script. It would match nothing, since events
@@ -362,14 +334,6 @@ mod tests {
             assert!(message.contains(expected) && !message.contains("hidden"), "{message}");
         }
         assert!(parse(&url("http://[::1]:8000")).is_ok());
-    }
-
-    #[test]
-    fn file_that_0_4_has_generated_keeps_the_events_of_that_release() {
-        for (comment, expected) in [(COMMENT_OF_0_4, InterfaceVersion::V0_4), ("", InterfaceVersion::V0_3)] {
-            let config = parse(&format!("{WEBHOOK}{comment}\nwritten_for = \"0.3\"\n")).unwrap();
-            assert_eq!(config.webhooks[0].written_for, Some(expected));
-        }
     }
 
     #[test]

@@ -21,7 +21,6 @@ mod gate;
 mod handover;
 mod histogram;
 mod injected_bugs;
-mod interface_version;
 mod key;
 mod lane;
 mod level;
@@ -55,7 +54,6 @@ pub use handover::{
 };
 pub use histogram::Histogram;
 pub use injected_bugs::InjectedBugs;
-pub use interface_version::InterfaceVersion;
 pub use key::{ClusterMemberId, EntityKey, Epoch, SessionKey, Slot};
 pub use lane::{CommitOutcome, LaneScheduler, WriteBatch};
 pub use level::{FormatChange, FormatLevel, FormatLevelRange, LevelTooLowError};

@@ -97,4 +97,3 @@ pub use hosts::{
 pub use node_model::options::node_option_range_warning;
 pub use stanza::xep_0004_forms;
 pub use stanza::xep_0452_mentions::mentioning_message;
-pub use stentor_engine::InterfaceVersion;

@@ -34,8 +34,6 @@ pub struct LoginSettings {
     pub calls_max: u64,
     /// The time between two searches for people whom the provider has disabled.
     pub recheck_seconds: u64,
-    /// The release for which the apps were written.
-    pub written_for: Option<stentor_engine::InterfaceVersion>,
     /// For [`LoginProviderKind::Ldap`].
     pub ldap: LdapSettings,
     /// For [`LoginProviderKind::Jwt`].
@@ -52,7 +50,6 @@ impl Default for LoginSettings {
             timeout_seconds: 10,
             calls_max: 32,
             recheck_seconds: 300,
-            written_for: None,
             ldap: LdapSettings::default(),
             jwt: JwtSettings::default(),
             http: HttpLoginSettings::default(),

@@ -10,18 +10,17 @@ use std::time::{Duration, Instant};
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{AnyUserData, Error, Function, Lua, LuaOptions, Result, StdLib, Table, Value, VmState};
 use serde_json::Value as Json;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::is_internal;
 use stentor_entity_core::scripts::{CompiledScript, HookCall, ScriptHook, ScriptManifest};
 use stentor_entity_core::webhooks::WebhookEventKind;
 
 use crate::budget::ExecutionBudget;
-use crate::json::{RoundedIntegers, from_luau, to_luau};
+use crate::json::{from_luau, to_luau};
 use crate::limits::{
     CPU_TIME_MAX, GARBAGE_BYTES_MAX, LINE_CHARS_MAX, LINES_PER_SECOND_MAX, LOAD_TIME_MAX, MEMORY_BYTES_MAX,
 };
 use crate::stanza::StanzaHandle;
-use crate::{ScriptSource, functions, versions};
+use crate::{ScriptSource, functions};
 
 thread_local! {
     static INTERPRETERS: RefCell<Vec<(Weak<CompiledCode>, LuauInterpreter)>> = RefCell::default();
@@ -32,8 +31,6 @@ struct CompiledCode {
     file: String,
     bytecode: Vec<u8>,
     options: Json,
-    /// True if the script was written for 0.1.
-    rounds_integers: bool,
 }
 
 /// A compiled script.
@@ -80,9 +77,6 @@ impl LuauInterpreter {
     fn new(code: &CompiledCode) -> Result<Self> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::BIT | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
-        if code.rounds_integers {
-            lua.set_app_data(RoundedIntegers);
-        }
         let running = Rc::new(RunningCall::default());
         functions::install(&lua, &running)?;
         lua.globals().set("options", to_luau(&lua, &code.options, true)?)?;
@@ -132,22 +126,7 @@ impl LuauInterpreter {
         }
     }
 
-    /// Runs a call. A script of unknown version that fails on a long integer as a string gets it as a number instead.
     fn run(&self, call: HookCall) -> (HookCall, Result<Json>) {
-        let (call, value) = self.run_once(call);
-        // Luau converts a string for arithmetic, but not for a comparison. A call that has failed has no effects.
-        if call.script.manifest.written_for.is_some()
-            || !value.as_ref().is_err_and(compares_string_with_number)
-        {
-            return (call, value);
-        }
-        self.lua.set_app_data(RoundedIntegers);
-        let outcome = self.run_once(call.restarted());
-        self.lua.remove_app_data::<RoundedIntegers>();
-        outcome
-    }
-
-    fn run_once(&self, call: HookCall) -> (HookCall, Result<Json>) {
         let hook = call.hook;
         let context = Arc::clone(&call.context);
         let has_stanza = call.stanza.is_some();
@@ -163,7 +142,7 @@ impl LuauInterpreter {
         (call.or_else(|| self.running.call.take()).expect("it is in one of the two places"), value)
     }
 
-    fn declarations(&self, source: ScriptSource<'_>) -> Result<ScriptManifest> {
+    fn declarations(&self) -> Result<ScriptManifest> {
         let script_error = |text: String| Err(Error::RuntimeError(text));
         let list = |name| self.globals.raw_get::<Option<Vec<String>>>(name).map(Option::unwrap_or_default);
         let is_defined = |name| self.globals.raw_get::<Value>(name).is_ok_and(|value| value.is_function());
@@ -171,10 +150,7 @@ impl LuauInterpreter {
             ScriptHook::NAMED.iter().filter(|(name, _)| is_defined(*name)).map(|(_, hook)| *hook).collect();
         let named = list("events")?;
         let namespaces = list("namespaces")?;
-        let written_for = self.globals.raw_get::<Option<String>>("written_for")?;
-        let written_for =
-            written_for.as_deref().map(versions::parse).transpose().map_err(Error::RuntimeError)?;
-        let hooks_for_0_2 = versions::hooks_for_0_2(source.text, source.options);
+        let declared_release = self.globals.raw_get::<Option<String>>("written_for").ok().flatten();
         // A node has no scripts.
         let kinds =
             || WebhookEventKind::NAMED.iter().filter(|(_, kind)| *kind != WebhookEventKind::ItemPublished);
@@ -206,15 +182,9 @@ impl LuauInterpreter {
             None if namespaces.iter().any(|namespace| is_internal(namespace)) => script_error(
                 "`namespaces` contains a namespace that is reserved for the server; remove it".to_owned(),
             ),
-            None => Ok(ScriptManifest { hooks, events, namespaces, written_for, hooks_for_0_2 }),
+            None => Ok(ScriptManifest { hooks, events, namespaces, declared_release }),
         }
     }
-}
-
-fn compares_string_with_number(error: &Error) -> bool {
-    let Error::RuntimeError(text) = error else { return false };
-    let operands = text.lines().next().and_then(|line| line.split_once("attempt to compare "));
-    operands.is_some_and(|(_, operands)| operands.contains("string") && operands.contains("number"))
 }
 
 pub(crate) fn truncate_text(mut text: String) -> String {
@@ -255,15 +225,9 @@ pub(crate) fn compile(
 ) -> std::result::Result<(Arc<dyn CompiledScript>, ScriptManifest), String> {
     let compiled = || {
         let bytecode = Compiler::new().compile(source.text)?;
-        let mut code = CompiledCode {
-            file: source.file.to_owned(),
-            bytecode,
-            options: source.options.clone(),
-            rounds_integers: false,
-        };
+        let code = CompiledCode { file: source.file.to_owned(), bytecode, options: source.options.clone() };
         let interpreter = LuauInterpreter::new(&code)?;
-        let manifest = interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations(source))?;
-        code.rounds_integers = manifest.written_for == Some(InterfaceVersion::V0_1);
+        let manifest = interpreter.with_main_chunk(CPU_TIME_MAX, || interpreter.declarations())?;
         Ok((manifest, Arc::new(code)))
     };
     let (manifest, code) = compiled().map_err(|error| describe_error(source.file, &error))?;

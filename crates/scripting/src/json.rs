@@ -1,8 +1,7 @@
 //! Converts between Luau's values and JSON.
 //!
 //! Null is `nil`, and an empty table is an empty object. A list that is empty or contains null gets a metatable, so
-//! that it becomes the same list again. An integer that Luau's numbers would round becomes a text, unless the
-//! interpreter has [`RoundedIntegers`].
+//! that it becomes the same list again. An integer that Luau's numbers would round becomes a text.
 
 use std::cell::Cell;
 use std::fmt;
@@ -17,16 +16,9 @@ use crate::limits::{JSON_BYTES_MAX, VALUE_BYTES_MAX, VALUE_DEPTH_MAX};
 /// The field in the metatable of a list. It has the list's length if that ends with null, and otherwise 0.
 const LENGTH_MIN: &str = "json_length_min";
 /// The greatest integer up to which Luau's numbers have all integers.
-pub(crate) const EXACT_INTEGER_MAX: u64 = 1 << 53;
+const EXACT_INTEGER_MAX: u64 = 1 << 53;
 /// The memory of an object with a few fields, without these.
 const OBJECT_BYTES: usize = 640;
-
-/// In an interpreter's application data while its call gets long integers as numbers, as in 0.1.
-pub(crate) struct RoundedIntegers;
-
-fn rounds_integers(lua: &Lua) -> bool {
-    lua.app_data_ref::<RoundedIntegers>().is_some()
-}
 
 /// Builds Luau's values while JSON is read, so the interpreter's memory limit applies. The recursion is as deep as the
 /// value, which serde_json limits to 128.
@@ -80,7 +72,7 @@ impl<'de> Visitor<'de> for LuauBuilder<'_> {
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> std::result::Result<Value, E> {
-        if number > EXACT_INTEGER_MAX && !rounds_integers(self.lua) {
+        if number > EXACT_INTEGER_MAX {
             self.visit_str(&number.to_string())
         } else {
             self.visit_f64(number as f64)
@@ -88,7 +80,7 @@ impl<'de> Visitor<'de> for LuauBuilder<'_> {
     }
 
     fn visit_i64<E: de::Error>(self, number: i64) -> std::result::Result<Value, E> {
-        if number.unsigned_abs() > EXACT_INTEGER_MAX && !rounds_integers(self.lua) {
+        if number.unsigned_abs() > EXACT_INTEGER_MAX {
             self.visit_str(&number.to_string())
         } else {
             self.visit_f64(number as f64)
@@ -150,8 +142,7 @@ pub(crate) fn decode(lua: &Lua, text: &str) -> Result<Value> {
     if text.len() > JSON_BYTES_MAX {
         return Err(Error::runtime(format!("json.decode can read at most {JSON_BYTES_MAX} bytes")));
     }
-    let json =
-        if rounds_integers(lua) { text.as_bytes().into() } else { quote_long_integers(text.as_bytes()) };
+    let json = quote_long_integers(text.as_bytes());
     let mut deserializer = serde_json::Deserializer::from_slice(&json);
     let value = build(lua, &mut deserializer, false)?;
     deserializer.end().map_err(not_json)?;

@@ -6,7 +6,7 @@
 //! - `functions.rs` has what a script can call, and `stanza.rs` the message as a script sees it.
 //! - `prelude.luau` guards the standard functions, and `regex/` has the regular expressions.
 //! - `json.rs` converts values.
-//! - `warnings.rs` finds likely mistakes in a file, and `versions.rs` the release for which it was written.
+//! - `warnings.rs` finds likely mistakes in a file.
 //!
 //! Without the feature `luau`, no script compiles.
 
@@ -27,8 +27,6 @@ mod stanza;
 #[cfg(test)]
 #[cfg(feature = "luau")]
 mod tests;
-#[cfg(feature = "luau")]
-mod versions;
 #[cfg(feature = "luau")]
 mod warnings;
 
@@ -67,12 +65,9 @@ pub fn compile(source: ScriptSource<'_>) -> Result<(Arc<dyn CompiledScript>, Scr
 
 /// The likely mistakes in a script that compiles. Each is a sentence that begins with the file.
 #[cfg_attr(not(feature = "luau"), expect(unused_variables, reason = "no script compiles"))]
-pub fn warnings(source: ScriptSource<'_>, manifest: &ScriptManifest) -> Vec<String> {
+pub fn warnings(source: ScriptSource<'_>) -> Vec<String> {
     #[cfg(feature = "luau")]
-    return warnings::unreturned_verdicts(source.file, source.text)
-        .into_iter()
-        .chain(versions::warning(source, manifest))
-        .collect();
+    return warnings::unreturned_verdicts(source.file, source.text);
     #[cfg(not(feature = "luau"))]
     Vec::new()
 }

@@ -213,52 +213,16 @@ fn verdict_that_is_not_returned_is_a_warning() {
 
 fn warnings_of(text: &str) -> Vec<String> {
     let source = ScriptSource { name: "t", file: "t.luau", text, options: &json!({}) };
-    warnings(source, &compile(source).unwrap().1)
+    compile(source).unwrap();
+    warnings(source)
 }
 
 #[test]
-fn script_without_a_version_is_named_if_the_version_matters() {
-    for (text, expected) in [
-        ("function sent() end", None),
-        ("function room_enter(it) end", Some("its room_enter also")),
-        ("function room_enter(it) if it.is_entering then end end", None),
-        ("function login(it) end", Some("its login also")),
-        ("function login(it) if it.mechanism == 'console' then end end", None),
-        ("events = { 'room.message' } function event(it) end", Some("for a new subject")),
-        ("events = { 'room.created' } function event(it) end", None),
-        ("function sent() ask('s', {}) end", Some("above 2^53")),
-    ] {
-        let warnings = warnings_of(text).concat();
-        assert!(expected.map_or(warnings.is_empty(), |text| warnings.contains(text)), "{text}: {warnings}");
-        assert_eq!(warnings_of(&format!("written_for = '0.1' {text}")), [""; 0], "{text}");
+fn long_integers_are_strings_and_cannot_be_compared_with_numbers() {
+    for long in ["json.decode('1700000000000000000')", "json.decode('100000000000000000000')", "options.long"]
+    {
+        assert_eq!(outcome(&format!("return refuse(type({long}))")), "string");
+        let compared = outcome(&format!("return refuse(`{{{long} > 1}}`)"));
+        assert!(compared.contains("attempt to compare"), "{compared}");
     }
-    let error = script("written_for = '0.9' function sent() end").unwrap_err();
-    assert_eq!(error, r#"t.luau: written_for is "0.9"; allowed: "0.1", "0.2", "0.3", "0.4", "0.5""#);
-}
-
-#[test]
-fn long_integers_have_the_form_that_the_release_of_the_script_gave_them() {
-    let compare =
-        "message.body ..= '!' count('runs') return refuse(`{long > 1} {message.body} {get('runs')}`)";
-    let show = "return refuse(type(long))";
-    for (version, statements, expected) in [
-        ("'0.1'", show, "number"),
-        ("'0.2'", show, "string"),
-        ("nil", show, "string"),
-        ("'0.1'", compare, "true Ünë text! 1"),
-        ("'0.2'", compare, "attempt to compare"),
-        // The first run leaves no trace.
-        ("nil", compare, "true Ünë text! 1"),
-    ] {
-        for long in ["json.decode('1700000000000000000')", "json.decode('100000000000000000000')"] {
-            let text = format!(
-                "written_for = {version} function sent(message) local long = {long} {statements} end"
-            );
-            let script = script(&text).unwrap();
-            let outcome = call(&script).run().1.map_or_else(|why| why, |verdict| verdict.refuse.unwrap());
-            assert!(outcome.contains(expected), "{text}: {outcome}");
-        }
-    }
-    let script = script("written_for = '0.1' function sent() return refuse(type(options.long)) end").unwrap();
-    assert_eq!(call(&script).run().1.unwrap().refuse.unwrap(), "number");
 }

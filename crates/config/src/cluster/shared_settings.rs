@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::Config;
 use crate::limits::PEM_BYTES_MAX;
 use crate::setting::{SettingValue, ValuePart};
+use crate::{Config, declared_release};
 
 /// The decision for the settings of one table. A test fails for a setting that is in neither list.
 struct SectionAgreement {
@@ -37,7 +37,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
          device_offline_seconds mechanisms",
         "certificate key acme see_other_host",
     ),
-    section("host.login", "provider authority recheck_seconds", "timeout_seconds calls_max written_for"),
+    section("host.login", "provider authority recheck_seconds", "timeout_seconds calls_max"),
     section(
         "host.login.ldap",
         "servers starttls bind_dn base preset user_filter disabled_filter name_attribute name_suffix id_attribute \
@@ -56,7 +56,7 @@ const AGREEMENTS: &[SectionAgreement] = &[
     section("host.upload", "file_bytes_max account_bytes_max keep_days keep_after_deletion", ""),
     section(
         "webhook",
-        "name url events domains text written_for backlog_bytes_max",
+        "name url events domains text backlog_bytes_max",
         "secret_file authority answer_seconds_max batch_events_max",
     ),
     section(
@@ -180,11 +180,16 @@ impl SharedSettings {
             {
                 let mut lines: Vec<_> = parts.iter().map(describe_part).collect();
                 lines.sort_unstable();
-                // Members of 0.4.0 report "0.4" as "0.3", which would be a warning during each rolling upgrade.
-                if value.key == "webhook.written_for" {
-                    lines = lines.iter().map(|line| line.replace("0.4", "0.3")).collect();
-                }
                 digests.insert(value.name, digest(lines));
+            }
+        }
+        // A member of 0.5.0 with the same file would report this as a difference if it were missing.
+        for webhook in &config.webhooks {
+            if let Some(release) = &webhook.declared_release {
+                let part =
+                    ValuePart { text: declared_release::compared_value(release).to_owned(), file: None };
+                let name = format!("webhook.{}.{}", webhook.name, declared_release::KEY);
+                digests.insert(name, digest([describe_part(&part)]));
             }
         }
         // A profile may have only defaults, and scripts run in the order of the file.
@@ -202,9 +207,9 @@ impl SharedSettings {
         self.0.get(name).copied()
     }
 
-    /// The names of the settings that do not have their first default.
+    /// The names of the settings that do not have their first default, and that have an effect.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.0.keys().map(String::as_str).filter(|name| !name.ends_with(declared_release::KEY))
     }
 
     /// A digest of all settings.

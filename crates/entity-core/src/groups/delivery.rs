@@ -221,9 +221,6 @@ impl LoadedGroup {
         // Some apps have no bookmarks, and learn of the room only by a notice. Imported members know their room.
         let is_announced =
             |local: &&String| self.stored.member(local).is_some_and(|member| !member.is_imported);
-        let is_deleted = |local: &&String| {
-            self.stored.member(local).is_some_and(|member| member.state == GroupMemberState::Deleted)
-        };
         let update = GroupRoomUpdate {
             host: context.host.to_owned(),
             version: context.version,
@@ -232,7 +229,6 @@ impl LoadedGroup {
             is_wanted: head.has_room,
             is_imported: head.imported.is_some() && head.room_since == 0,
             people: batch.clone().map(user).collect(),
-            deleted: batch.clone().filter(is_deleted).cloned().collect(),
             announced: batch.filter(is_announced).cloned().collect(),
         };
         update.send(EntityKey::Room(room.clone()), effects);

@@ -96,9 +96,6 @@ pub struct GroupRoomUpdate {
     /// Those of `people` who get a notice if they are new to the group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub announced: Vec<String>,
-    /// Those of `people` whose accounts are deleted, and can still be restored. From format level 7.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub deleted: Vec<String>,
 }
 
 /// A room has stored a [`GroupRoomUpdate`].

@@ -14,8 +14,6 @@ pub struct JoinTerms {
     pub affiliation: Option<RoomAffiliation>,
     /// For a new room: its settings, by their short names. It is then open at once.
     pub settings: Option<BTreeMap<String, String>>,
-    /// For an existing subscription: true if it stays, but gives no access for now.
-    pub is_suspended: bool,
 }
 
 fn text(value: &Value) -> String {
@@ -44,6 +42,6 @@ impl JoinTerms {
         if let Some(settings) = &settings {
             apply_changes(RoomConfig::default(), settings, &[])?;
         }
-        Ok(Self { affiliation, settings, is_suspended: false })
+        Ok(Self { affiliation, settings })
     }
 }

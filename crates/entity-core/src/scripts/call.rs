@@ -105,8 +105,6 @@ pub struct HookCall {
     pub effects: HookEffects,
     /// True if it has changed the stanza.
     pub is_changed: bool,
-    /// The stanza as it was before the first change.
-    unchanged_stanza: Option<Stanza>,
     pub(super) values: Option<Arc<ScriptValues>>,
     /// The number of responses that the call has consumed.
     responses_used: usize,
@@ -173,7 +171,6 @@ impl HookCall {
             responses,
             effects,
             is_changed: false,
-            unchanged_stanza: None,
             values: None,
             responses_used: 0,
             changed_sizes: BTreeMap::new(),
@@ -198,33 +195,6 @@ impl HookCall {
             call.validate_result(value)
         });
         (call, hook_result)
-    }
-
-    /// Runs the hook. If it refuses or fails, it runs again with the other context. The second run counts unless it does
-    /// the same.
-    pub(super) fn run_with_fallback(
-        self,
-        context: Option<&Arc<Value>>,
-    ) -> (Self, Result<HookResult, String>) {
-        let has_refused = |(call, hook_result): &(Self, Result<HookResult, String>)| {
-            call.effects.request.is_none()
-                && !hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_none())
-        };
-        let first = self.run();
-        let Some(context) = context else { return first };
-        if !has_refused(&first) {
-            return first;
-        }
-        let second = Self { context: Arc::clone(context), ..first.0.restarted() }.run();
-        if has_refused(&second) { first } else { second }
-    }
-
-    /// The call as it was before it ran.
-    #[must_use]
-    pub fn restarted(&self) -> Self {
-        let stanza = self.unchanged_stanza.as_ref().or(self.stanza.as_ref()).cloned();
-        let new = Self::new(&self.script, self.hook, self.now, stanza, Arc::clone(&self.context));
-        Self { responses: self.responses.clone(), values: self.values.clone(), ..new }
     }
 
     /// Fails if a stanza of this size has grown too much.
@@ -448,9 +418,7 @@ impl HookCall {
         let can_change = matches!(self.hook, ScriptHook::Sent | ScriptHook::RoomMessage);
         let stanza = if can_change { self.stanza.as_mut() } else { None };
         let stanza = stanza.ok_or("only sent and room_message can change a message")?;
-        if !std::mem::replace(&mut self.is_changed, true) {
-            self.unchanged_stanza = Some(stanza.clone());
-        }
+        self.is_changed = true;
         Ok(stanza)
     }
 

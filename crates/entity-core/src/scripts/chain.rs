@@ -11,7 +11,7 @@ use crate::protocol::InternalElement;
 use crate::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use crate::state::{FilterVerdict, ListenerEffects};
 use crate::webhooks::{EventDraft, WebhookEventKind};
-use crate::{Hosts, InterfaceVersion, stored};
+use crate::{Hosts, stored};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -41,24 +41,12 @@ pub struct HookInvocation<'a> {
     pub stanza: Option<&'a Stanza>,
     /// The context that the hooks get.
     pub context: Value,
-    /// The first release that called the hooks in this situation. Scripts for an earlier one are skipped.
-    pub since: InterfaceVersion,
-    /// The closest situation that 0.1 had. A script of unknown version that refuses gets this context in a second call,
-    /// which can admit. So it must not let the script admit somebody who has no such access by another way.
-    pub fallback_context: Option<Value>,
 }
 
 impl<'a> HookInvocation<'a> {
     /// An invocation for all scripts.
     pub fn new(hooks: &'a [ScriptHook], stanza: Option<&'a Stanza>, context: Value) -> Self {
-        Self {
-            hooks,
-            predicate: &|_| true,
-            stanza,
-            context,
-            since: InterfaceVersion::V0_1,
-            fallback_context: None,
-        }
+        Self { hooks, predicate: &|_| true, stanza, context }
     }
 }
 
@@ -69,8 +57,6 @@ pub struct HookDecision {
     pub verdict: FilterVerdict,
     /// The name of the script, if the verdict is to drop the stanza.
     pub dropped_by: Option<String>,
-    /// True if the refusal comes from a script that may not have been written for this situation.
-    pub is_refusal_doubtful: bool,
     /// The stanza, if a script has changed it.
     pub changed: Option<Stanza>,
     /// The scripts' merged return values. A later script overrides an earlier one.
@@ -217,7 +203,7 @@ impl ScriptRunner {
         invocation: HookInvocation<'_>,
         to: ScriptWriter<'_, '_>,
     ) -> HookDecision {
-        let HookInvocation { hooks, predicate, stanza, context, since, fallback_context } = invocation;
+        let HookInvocation { hooks, predicate, stanza, context } = invocation;
         let bytes = if self.suspended.is_empty() { None } else { stanza.map(Stanza::to_bytes) };
         let is_resumed = |suspended: &mut SuspendedInvocation| {
             Some(&suspended.stanza.1) == bytes.as_ref() && suspended.pending_response().is_none()
@@ -227,15 +213,10 @@ impl ScriptRunner {
         let mut decision = HookDecision::default();
         let mut done = Vec::new();
         let context = Arc::new(context);
-        let fallback_context = fallback_context.map(Arc::new);
         let calls = hooks
             .iter()
             .flat_map(|hook| hosts.scripts_for(*hook, owner.domain()).map(|script| (script, *hook)));
         for (script, hook) in calls.filter(|(script, _)| predicate(script)) {
-            let version = script.manifest.version_of(hook);
-            if version.is_some_and(|version| version < since) {
-                continue;
-            }
             let given = if hook.has_stanza() { decision.changed.as_ref().or(stanza).cloned() } else { None };
             let mut call = HookCall::new(script, hook, to.now.unix, given, Arc::clone(&context));
             let own = responses.iter().filter(|(name, of, ..)| *name == script.name && *of == hook);
@@ -243,9 +224,7 @@ impl ScriptRunner {
                 .filter_map(|(.., service, response)| Some((service.clone(), response.clone()?)))
                 .collect();
             call.values.clone_from(&self.values);
-            let fallback_context = if version.is_none() { fallback_context.as_ref() } else { None };
-            let (HookCall { stanza: changed, is_changed, mut effects, .. }, mut hook_result) =
-                call.run_with_fallback(fallback_context);
+            let (HookCall { stanza: changed, is_changed, mut effects, .. }, mut hook_result) = call.run();
             match effects.request.take().zip(stanza) {
                 Some(_) if self.suspended.len() >= SUSPENDED_MAX => {
                     hook_result = Err(format!("{SUSPENDED_MAX} requests of {owner} are already pending"));
@@ -289,8 +268,6 @@ impl ScriptRunner {
                 }
                 _ => None,
             };
-            let has_returned_refusal =
-                hook_result.as_ref().is_ok_and(|hook_result| hook_result.refuse.is_some());
             let is_dropped = hook_result.as_ref().is_ok_and(|hook_result| hook_result.drop);
             let outcome = match hook_result {
                 Ok(HookResult { affiliation, settings, result, .. }) => {
@@ -315,8 +292,6 @@ impl ScriptRunner {
             }
             if let Some(error) = refused {
                 decision.verdict = FilterVerdict::Reject(error);
-                decision.is_refusal_doubtful =
-                    has_returned_refusal && version.is_none() && since > InterfaceVersion::V0_1;
                 break;
             }
         }

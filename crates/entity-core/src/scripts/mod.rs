@@ -18,8 +18,8 @@ pub use chain::{HookDecision, HookInvocation, ScriptRunner, ScriptWriter, event_
 pub use json::quote_long_integers;
 pub use values::{RECORD_PREFIX, ScriptValue};
 
+use crate::Hosts;
 use crate::webhooks::{EventDraft, WebhookEventKind};
-use crate::{Hosts, InterfaceVersion};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -100,22 +100,14 @@ pub struct ScriptManifest {
     pub events: Vec<WebhookEventKind>,
     /// The namespaces of the requests that [`ScriptHook::Request`] gets.
     pub namespaces: Vec<String>,
-    /// The release that the script names in `written_for`.
-    pub written_for: Option<InterfaceVersion>,
-    /// The hooks whose code shows that it knows what 0.2 has changed about them.
-    pub hooks_for_0_2: Vec<ScriptHook>,
+    /// The release that the script names, as 0.5.0 has asked for. It has no effect, which `stentor check` says.
+    pub declared_release: Option<String>,
 }
 
 impl ScriptManifest {
-    /// The release for which a hook was written. `None` if it may be 0.1 or 0.2.
-    pub fn version_of(&self, hook: ScriptHook) -> Option<InterfaceVersion> {
-        self.written_for.or(self.hooks_for_0_2.contains(&hook).then_some(InterfaceVersion::V0_2))
-    }
-
     /// True if [`ScriptHook::Event`] gets this event.
     pub fn wants(&self, event: &EventDraft<'_>) -> bool {
-        self.events.contains(&event.kind)
-            && event.audience.includes(self.version_of(ScriptHook::Event), &self.events)
+        self.events.contains(&event.kind) && !event.is_redundant_for(&self.events)
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::webhook_name;
 use crate::admin_tasks::truncate_text;
+use crate::protocol;
 use crate::protocol::InternalElement;
 use crate::protocol::operators::WebhookEventEnvelope;
 use crate::stanza::message_kind::MessageRelation;
 use crate::stanza::xep_0203_delay::timestamp;
-use crate::{InterfaceVersion, protocol};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -94,11 +94,6 @@ impl WebhookEventKind {
     /// Its name in settings and events.
     pub fn name(self) -> &'static str {
         Self::NAMED.iter().find(|(_, kind)| *kind == self).map_or("script.action", |(name, _)| name)
-    }
-
-    /// True if it matters to a receiver of this kind for which release it was written.
-    pub fn depends_on_version(self) -> bool {
-        matches!(self, Self::MessageOffline | Self::MessageReceived | Self::RoomMessage)
     }
 
     /// False for the kinds that ordinary chatting causes all the time, and for those that are newer than 0.1. A webhook
@@ -213,38 +208,6 @@ impl EventText<'_> {
     }
 }
 
-/// The programs that get an event, by the release for which they were written or by their other events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventAudience {
-    /// All.
-    All,
-    /// All but those that name 0.1, which had no such event.
-    Not0_1,
-    /// Only those that name 0.2. The event would break those for 0.1, and later ones have a kind of its own for it.
-    Only0_2,
-    /// Only those that name a release before 0.4.
-    Before0_4,
-    /// All but those that name a release before 0.4.
-    From0_4,
-    /// All but those that subscribe to this other kind, which tells them the same. Before 0.4, they got both.
-    NotSubscribedTo(WebhookEventKind),
-}
-
-impl EventAudience {
-    pub(crate) fn includes(self, written_for: Option<InterfaceVersion>, kinds: &[WebhookEventKind]) -> bool {
-        match self {
-            Self::All => true,
-            Self::Not0_1 => written_for != Some(InterfaceVersion::V0_1),
-            Self::Only0_2 => written_for == Some(InterfaceVersion::V0_2),
-            Self::Before0_4 => InterfaceVersion::is_before_0_4(written_for),
-            Self::From0_4 => !InterfaceVersion::is_before_0_4(written_for),
-            Self::NotSubscribedTo(kind) => {
-                InterfaceVersion::is_before_0_4(written_for) || !kinds.contains(&kind)
-            }
-        }
-    }
-}
-
 /// A change from which a source builds an event.
 #[derive(Debug)]
 pub struct EventDraft<'a> {
@@ -258,19 +221,24 @@ pub struct EventDraft<'a> {
     pub identity: Option<String>,
     /// If set, only the queues with this name get the event, whichever kinds they subscribe to.
     pub receiver: Option<String>,
-    /// The webhooks and scripts that get the event, if they subscribe to its kind.
-    pub audience: EventAudience,
+    /// Another kind of event that tells the same. Webhooks and scripts that subscribe to that kind do not get this event.
+    pub covered_by: Option<WebhookEventKind>,
 }
 
 impl<'a> EventDraft<'a> {
     /// A change that its source sees once, without text.
     pub fn new(kind: WebhookEventKind, data: Value) -> Self {
-        Self { kind, data, text: None, identity: None, receiver: None, audience: EventAudience::All }
+        Self { kind, data, text: None, identity: None, receiver: None, covered_by: None }
     }
 
     /// Attaches text to the draft.
     pub fn with_text(self, text: EventText<'a>) -> Self {
         Self { text: Some(text), ..self }
+    }
+
+    /// True if a subscriber of these kinds learns the same from another event.
+    pub(crate) fn is_redundant_for(&self, kinds: &[WebhookEventKind]) -> bool {
+        self.covered_by.is_some_and(|kind| kinds.contains(&kind))
     }
 }
 

@@ -9,9 +9,7 @@ mod event;
 mod queue;
 mod settings;
 
-pub use event::{
-    EventAudience, EventDraft, EventText, WebhookEvent, WebhookEventKind, message_data, refusal_data,
-};
+pub use event::{EventDraft, EventText, WebhookEvent, WebhookEventKind, message_data, refusal_data};
 pub use settings::{QUEUE_COUNT, Webhook, queue_key, webhook_name};
 
 pub(crate) use event::target_queue;

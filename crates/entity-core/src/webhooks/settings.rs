@@ -1,8 +1,8 @@
 //! The settings of a webhook that entities need, and the addresses of its queues.
 
 use super::WebhookEventKind;
+use crate::Hosts;
 use crate::scripts::ScriptHook;
-use crate::{Hosts, InterfaceVersion};
 use std::collections::BTreeSet;
 use stentor_engine::EntityKey;
 use stentor_xmpp::BareJid;
@@ -23,8 +23,6 @@ pub struct Webhook {
     pub domains: BTreeSet<String>,
     /// True if its events include user-written content.
     pub has_text: bool,
-    /// The release for which its receiver was written, if the settings name one.
-    pub written_for: Option<InterfaceVersion>,
     /// The size of all its queues together.
     pub backlog_bytes_max: u64,
 }

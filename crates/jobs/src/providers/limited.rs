@@ -21,8 +21,6 @@ pub struct LimitedProvider {
     pub provider: LoginProvider,
     pub(super) recheck_interval: Duration,
     pub(super) calls_max: usize,
-    /// The release for which the apps were written.
-    pub(super) written_for: Option<stentor_engine::InterfaceVersion>,
     timeout: Duration,
     /// One permit for each call in flight.
     call_permits: Semaphore,
@@ -44,7 +42,6 @@ impl LimitedProvider {
             provider,
             recheck_interval: Duration::from_secs(settings.recheck_seconds),
             calls_max,
-            written_for: settings.written_for,
             timeout: settings.timeout(),
             call_permits: Semaphore::new(calls_max),
             queue_permits: Semaphore::new(PROVIDER_REQUESTS_MAX),

@@ -104,11 +104,6 @@ impl ProviderRegistry {
                 Some(reason) => (SaslFailure::AccountDisabled, reason.to_owned()),
             },
             Err(ProviderLoginError::Denied(reason)) => (SaslFailure::NotAuthorized, reason),
-            Err(ProviderLoginError::Expired(reason))
-                if stentor_engine::InterfaceVersion::is_before_0_4(provider.written_for) =>
-            {
-                (SaslFailure::NotAuthorized, reason)
-            }
             Err(ProviderLoginError::Expired(reason)) => (SaslFailure::CredentialsExpired, reason),
             Err(ProviderLoginError::Unavailable(ProviderUnavailableError(reason))) => {
                 self.record_outcome(ProviderOutcome::Unavailable);

@@ -1,6 +1,5 @@
 //! Calls the web services of scripts, and executes their actions.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,6 @@ use futures_util::future::BoxFuture;
 use serde::Deserialize;
 use serde_json::Value;
 use stentor_config::ScriptConfig;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use stentor_entity_core::scripts::{ScriptAction, WebRequest, quote_long_integers};
@@ -69,11 +67,7 @@ impl ScriptServiceClient {
         })
     }
 
-    async fn call(
-        &self,
-        service_request: WebRequest,
-        version: Option<InterfaceVersion>,
-    ) -> Result<Value, String> {
+    async fn call(&self, service_request: WebRequest) -> Result<Value, String> {
         let (uri, client) = self
             .uris
             .get(&service_request.service)
@@ -90,11 +84,7 @@ impl ScriptServiceClient {
             .await
             .map_err(|why| why.to_string())?;
         let body = response.body();
-        let json = if version == Some(InterfaceVersion::V0_1) {
-            Cow::Borrowed(&**body)
-        } else {
-            quote_long_integers(body)
-        };
+        let json = quote_long_integers(body);
         match response.status() {
             status if !status.is_success() => Err(format!("the response has the status {}", status.as_u16())),
             _ if body.is_empty() => Ok(Value::Null),
@@ -114,9 +104,8 @@ impl JobContext {
             return;
         };
         let services = self.webhooks.endpoints.borrow().scripts.get(&script).map(Arc::clone);
-        let version = self.hosts().script(&script).and_then(|script| script.manifest.written_for);
         let answer = match services {
-            Some(services) => services.call(service_request, version).await,
+            Some(services) => services.call(service_request).await,
             None => Err("the script was removed by a reload".to_owned()),
         };
         let response =

@@ -3,7 +3,7 @@
 
 use crate::room::{RoomFact, RoomListener, RoomView};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use stentor_entity_core::groups::{self, ROOM_RECORD, RoomClaim};
 use stentor_entity_core::protocol::groups::{GroupRoomLoss, GroupRoomUpdate, GroupRoomUpdateAck};
 use stentor_entity_core::protocol::{InternalElement, json};
@@ -21,16 +21,13 @@ pub(crate) struct GroupRoomListener {
     /// `None` if the room belongs to no group.
     claim: Option<RoomClaim>,
     /// The accounts in the group, if [`RoomClaim::lists_members`]. The room can have further members.
-    members: BTreeMap<BareJid, ListedGroupMember>,
+    members: BTreeSet<BareJid>,
 }
 
 /// The record of an account that is in the room's group.
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct ListedGroupMember {
     jid: String,
-    /// True if the account is deleted, and can still be restored. From format level 7.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_deleted: bool,
 }
 
 impl RoomListener for GroupRoomListener {
@@ -38,7 +35,7 @@ impl RoomListener for GroupRoomListener {
         (ROOM_RECORD, |state, record| state.claim = stored::decode(record)),
         (MEMBER_PREFIX, |state, record| {
             let member = stored::decode::<ListedGroupMember>(record);
-            state.members.extend(member.and_then(|member| Some((BareJid::parse(&member.jid).ok()?, member))));
+            state.members.extend(member.and_then(|member| BareJid::parse(&member.jid).ok()));
         }),
     ];
     /// The claim ends only after the group was notified.
@@ -72,11 +69,7 @@ impl RoomListener for GroupRoomListener {
     }
 
     fn manages_member(&self, user: &BareJid) -> bool {
-        self.members.contains_key(user)
-    }
-
-    fn knows_as_deleted(&self, user: &BareJid) -> bool {
-        self.members.get(user).is_some_and(|member| member.is_deleted)
+        self.members.contains(user)
     }
 }
 
@@ -140,14 +133,12 @@ impl RoomView<'_, GroupRoomListener> {
                 let Ok(user) = BareJid::new(Some(local), &update.host) else { continue };
                 let is_member = *is_member && is_own;
                 // A member whose ban was lifted is not new. A notice would let a blocked admin reach that person.
-                let is_announced = update.announced.contains(local) && !self.members.contains_key(&user);
-                let is_deleted = update.deleted.contains(local);
-                // Events about a deleted person go to fewer programs, so the record has to be there for them.
+                let is_announced = update.announced.contains(local) && !self.members.contains(&user);
                 if is_member && lists_members {
-                    self.list_member(&user, is_deleted);
+                    self.list_member(&user);
                 }
                 self.sync_member(&user, is_member, is_announced);
-                if !is_member && self.members.remove(&user).is_some() {
+                if !is_member && self.members.remove(&user) {
                     self.out.delete(ROOM, format!("{MEMBER_PREFIX}{user}"));
                 }
             }
@@ -182,15 +173,10 @@ impl RoomView<'_, GroupRoomListener> {
     }
 
     /// Stores that an account is in the group.
-    fn list_member(&mut self, user: &BareJid, is_deleted: bool) {
-        let member = ListedGroupMember { jid: user.to_string(), is_deleted };
-        if self.members.get(user) == Some(&member) {
-            return;
-        }
-        self.out.put(ROOM, format!("{MEMBER_PREFIX}{user}"), stored::encode(&member));
-        let was_deleted = self.members.insert(user.clone(), member).is_some_and(|before| before.is_deleted);
-        if was_deleted != is_deleted {
-            self.emit(RoomFact::AccountDeleted { user, is_deleted });
+    fn list_member(&mut self, user: &BareJid) {
+        if self.members.insert(user.clone()) {
+            let member = ListedGroupMember { jid: user.to_string() };
+            self.out.put(ROOM, format!("{MEMBER_PREFIX}{user}"), stored::encode(&member));
         }
     }
 

@@ -3,7 +3,6 @@
 use crate::room::{AccessKind, AccessRequest, RoomFact, RoomListener, RoomView};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{LoginClaims, ScriptServiceResponse};
 use stentor_entity_core::room_model::JoinTerms;
@@ -62,34 +61,23 @@ impl RoomListener for RoomScripts {
         let is_own = stanza.from().is_some_and(|from| from.bare() == user.as_str());
         let claims = if is_own { LoginClaims::from_stanza(stanza) } else { None };
         let claims = claims.and_then(|claims| stored::decode::<Value>(claims.json.as_bytes()));
-        let context_with = |occupants: usize| {
-            json!({
-                "room": room.jid().as_str(),
-                "person": user.as_str(),
-                "nickname": nick,
-                "affiliation": room.affiliation_of(&user.to_jid()).name(),
-                "occupants": occupants,
-                "claims": claims,
-                "is_entering": kind == AccessKind::Entering,
-            })
-        };
-        let occupants = room.occupants().len();
-        let mut invocation = HookInvocation::new(hooks, Some(stanza), context_with(occupants));
+        let context = json!({
+            "room": room.jid().as_str(),
+            "person": user.as_str(),
+            "nickname": nick,
+            "affiliation": room.affiliation_of(&user.to_jid()).name(),
+            "occupants": room.occupants().len(),
+            "claims": claims,
+            "is_entering": kind == AccessKind::Entering,
+        });
+        let invocation = HookInvocation::new(hooks, Some(stanza), context);
         let decision = if kind == AccessKind::Entering {
             room.run(invocation)
         } else {
-            invocation.since = InterfaceVersion::V0_2;
-            // A rule about capacity says nothing against the person. An empty room would not do, because many rules
-            // give its first visitor more rights.
-            invocation.fallback_context = (occupants > 1).then(|| context_with(1));
             // A script that greets or counts those who enter must not do so for each page of the archive.
             room.decide(invocation)
         };
         *join_terms = JoinTerms::from_hook_result(&decision.returned).unwrap_or_default();
-        if kind == AccessKind::Subscription && decision.is_refusal_doubtful {
-            join_terms.is_suspended = true;
-            return FilterVerdict::Pass;
-        }
         decision.verdict
     }
 

@@ -42,8 +42,6 @@ pub(crate) enum RoomFact<'a> {
     Entered(&'a FullJid),
     /// The presence of these nicknames has changed in this event.
     PresenceChanged(&'a [Box<str>]),
-    /// The account of a member of the room's group was deleted so that it can be restored, or has been restored.
-    AccountDeleted { user: &'a BareJid, is_deleted: bool },
     /// The affiliation of this person, or domain, was set. Somebody who was only invited had none before.
     Affiliated { user: &'a BareJid, before: RoomAffiliation, actor: Option<&'a Jid> },
     /// A declaration has named this person with the affiliation that they have.

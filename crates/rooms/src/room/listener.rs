@@ -92,11 +92,6 @@ pub(crate) trait RoomListener: Default + Send + 'static {
     fn manages_member(&self, _user: &BareJid) -> bool {
         false
     }
-
-    /// True if it knows that this person's account is deleted, and can still be restored.
-    fn knows_as_deleted(&self, _user: &BareJid) -> bool {
-        false
-    }
 }
 
 /// The position of a listener in the list, starting at 1.
@@ -256,11 +251,5 @@ impl Room {
         let mut is_managed = false;
         each!(L => is_managed |= self.listeners.get().is_some_and(|listener| L::manages_member(listener, user)));
         is_managed
-    }
-
-    pub(super) fn is_account_deleted(&self, user: &BareJid) -> bool {
-        let mut is_deleted = false;
-        each!(L => is_deleted |= self.listeners.get().is_some_and(|listener| L::knows_as_deleted(listener, user)));
-        is_deleted
     }
 }

@@ -79,11 +79,6 @@ impl<'a, L: RoomListener> RoomView<'a, L> {
         &self.room.lifecycle
     }
 
-    /// True if this person is in the room's group with a deleted account.
-    pub(crate) fn is_account_deleted(&self, user: &BareJid) -> bool {
-        self.room.is_account_deleted(user)
-    }
-
     pub(crate) fn config(&self) -> &RoomConfig {
         &self.room.config
     }

@@ -4,7 +4,6 @@ use super::Scenario;
 use serde_json::Value;
 use std::sync::Arc;
 use stentor_engine::EntityEvent;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::scripts::{ScriptServiceRequest, ScriptServiceResponse};
 use stentor_entity_core::scripts::{CompiledScript, HookCall, Script, ScriptHook, ScriptManifest};
@@ -28,16 +27,6 @@ impl CompiledScript for NativeScript {
 impl Scenario {
     /// Makes `rule` the only script. It has this hook, and may call the web service `service`.
     pub fn installs_script(&mut self, hook: ScriptHook, function: Hook) {
-        self.installs_script_for(Some(InterfaceVersion::NEWEST), hook, function);
-    }
-
-    /// Like [`Self::installs_script`], for a script that names this release, or none.
-    pub fn installs_script_for(
-        &mut self,
-        written_for: Option<InterfaceVersion>,
-        hook: ScriptHook,
-        function: Hook,
-    ) {
         let script = Script {
             name: "rule".to_owned(),
             digest: String::new(),
@@ -46,7 +35,7 @@ impl Scenario {
             has_role: false,
             services: vec!["service".to_owned()],
             answer_milliseconds_max: 60_000,
-            manifest: ScriptManifest { hooks: vec![hook], written_for, ..ScriptManifest::default() },
+            manifest: ScriptManifest { hooks: vec![hook], ..ScriptManifest::default() },
             program: Arc::new(NativeScript(function)),
             metrics: Arc::default(),
         };

@@ -16,14 +16,7 @@ const BYTES: u64 = 80 * 1024;
 pub fn webhook(name: &str, kinds: &[WebhookEventKind]) -> Webhook {
     let name = name.to_owned();
     let kinds = kinds.to_vec();
-    Webhook {
-        name,
-        kinds,
-        domains: [].into(),
-        has_text: false,
-        written_for: None,
-        backlog_bytes_max: 1 << 30,
-    }
+    Webhook { name, kinds, domains: [].into(), has_text: false, backlog_bytes_max: 1 << 30 }
 }
 
 impl Scenario {

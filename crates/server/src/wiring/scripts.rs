@@ -16,7 +16,6 @@ pub(super) fn queues(config: &Config) -> impl Iterator<Item = Webhook> {
         kinds: Vec::new(),
         domains: Default::default(),
         has_text: true,
-        written_for: None,
         backlog_bytes_max: SCRIPT_BACKLOG_BYTES_MAX,
     })
 }

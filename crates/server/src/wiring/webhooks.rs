@@ -13,7 +13,6 @@ pub(super) fn for_entities(config: &WebhookConfig) -> Webhook {
         kinds: config.events.clone(),
         domains: config.domains.iter().cloned().collect(),
         has_text: config.text,
-        written_for: config.written_for,
         backlog_bytes_max: config.backlog_bytes_max,
     }
 }

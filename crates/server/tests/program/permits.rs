@@ -315,15 +315,14 @@ fn script_decides_again_when_a_page_is_used_from_another_address() {
 }
 
 #[test]
-fn login_hook_decides_about_pages_by_the_release_for_which_it_was_written() {
+fn login_hook_decides_about_pages_whichever_release_it_names() {
     let console = ConsoleFixture::with(account::ON);
     console.run(&format!("admin add {JULIET} --role read"), "");
     let only_scram = "not it.mechanism:match('^SCRAM')";
     for (written_for, refuses, expected) in [
-        ("'0.1'", "true", [true, true]),
-        ("'0.2'", only_scram, [false, false]),
-        // The page of an account admits whom the script would admit with an app.
-        ("nil", only_scram, [true, false]),
+        ("'0.1'", "true", [false, false]),
+        ("nil", "false", [true, true]),
+        ("nil", only_scram, [false, false]),
         ("nil", "not in_network(it.address, '192.0.2.0/24')", [false, false]),
         ("nil", "it.mechanism == 'account-page'", [false, true]),
     ] {

@@ -40,7 +40,6 @@ pub(crate) fn webhook() -> Webhook {
         ],
         domains: BTreeSet::new(),
         has_text: false,
-        written_for: None,
         backlog_bytes_max: u64::MAX,
     }
 }

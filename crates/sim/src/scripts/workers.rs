@@ -31,7 +31,6 @@ pub(crate) fn action_queues() -> Webhook {
         kinds: Vec::new(),
         domains: BTreeSet::new(),
         has_text: true,
-        written_for: None,
         backlog_bytes_max: u64::MAX,
     }
 }

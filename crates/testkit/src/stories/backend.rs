@@ -59,7 +59,6 @@ url = "{url}"
 secret_file = {secret:?}
 events = ["message.offline", "room.message.missed", "room.membership"]
 text = true
-written_for = "0.4"
 
 [admin]
 listen = ["{api}"]

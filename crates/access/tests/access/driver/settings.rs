@@ -145,7 +145,7 @@ fn script_for(rule: Rule) -> Option<Arc<Script>> {
     let (hook, statements) = script_text(rule)?;
     SCRIPTS.with_borrow_mut(|scripts| {
         let name = format!("rule-{}", scripts.len());
-        let text = format!("written_for = '0.3' function {hook} {statements} end");
+        let text = format!("function {hook} {statements} end");
         Some(Arc::clone(scripts.entry(rule).or_insert_with(|| compile(name, &text))))
     })
 }

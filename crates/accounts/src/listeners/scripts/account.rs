@@ -7,7 +7,6 @@ use crate::user::{
 use serde_json::{Value, json};
 use std::sync::Arc;
 use stentor_engine::ForwardOutcome;
-use stentor_entity_core::InterfaceVersion;
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::protocol::scripts::{
     ClaimsRequest, LoginCheck, LoginClaims, RegistrationCheck, ScriptHookRequest, ScriptServiceRequest,
@@ -320,22 +319,11 @@ impl<'a> AccountScriptsView<'a> {
     fn login_invocation<'r>(&self, login: &LoginCheck, request: &'r Stanza) -> HookInvocation<'r> {
         let is_guest = BareJid::parse(&login.account).is_ok_and(|jid| is_guest(&jid));
         let age = if is_guest { 0 } else { self.now.unix.saturating_sub(self.created()) / 1_000 };
-        let context_with = |mechanism: &str| {
-            json!({
-                "account": login.account, "address": login.address, "mechanism": mechanism, "is_guest": is_guest,
-                "age": age, "groups": self.all_listeners().groups(), "claims": self.claims(),
-            })
-        };
-        let mut invocation =
-            HookInvocation::new(&[ScriptHook::Login], Some(request), context_with(&login.mechanism));
-        if [LoginCheck::CONSOLE, LoginCheck::ACCOUNT_PAGE].contains(&&*login.mechanism) {
-            invocation.since = InterfaceVersion::V0_2;
-        }
-        // That page offers nothing that an app with the same password could not do. The console does.
-        if login.mechanism == LoginCheck::ACCOUNT_PAGE {
-            invocation.fallback_context = Some(context_with("SCRAM-SHA-256"));
-        }
-        invocation
+        let context = json!({
+            "account": login.account, "address": login.address, "mechanism": login.mechanism, "is_guest": is_guest,
+            "age": age, "groups": self.all_listeners().groups(), "claims": self.claims(),
+        });
+        HookInvocation::new(&[ScriptHook::Login], Some(request), context)
     }
 
     fn run_request_hook(&mut self, request: &Stanza) -> HandlerResult {

@@ -8,10 +8,8 @@ use stentor_entity_core::Hosts;
 use stentor_entity_core::admin_tasks::reports::UserReport;
 use stentor_entity_core::delivery::entry::EntryDirection;
 use stentor_entity_core::state::ListenerRecoverFn;
-use stentor_entity_core::webhooks::{
-    EventAudience, EventDraft, EventText, WebhookEventKind, message_data, refusal_data,
-};
-use stentor_xmpp::{Jid, MessageType, Stanza, is_guest, ns};
+use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data, refusal_data};
+use stentor_xmpp::{Jid, MessageType, Stanza, is_guest};
 
 /// The source of an account's events.
 #[derive(Default)]
@@ -142,14 +140,13 @@ impl AccountWebhooksView<'_> {
         message: &Stanza,
         archived: Option<LogId>,
     ) {
-        let audience = if self.is_room_notice(message) { EventAudience::Not0_1 } else { EventAudience::All };
-        self.emit_message_event_for(audience, kind, message, archived);
+        self.emit_message_event_unless(None, kind, message, archived);
     }
 
-    /// Emits the event about a stored message for this audience.
-    pub(super) fn emit_message_event_for(
+    /// Emits the event about a stored message, except to the subscribers of the kind `covered_by`.
+    pub(super) fn emit_message_event_unless(
         &mut self,
-        audience: EventAudience,
+        covered_by: Option<WebhookEventKind>,
         kind: WebhookEventKind,
         message: &Stanza,
         archived: Option<LogId>,
@@ -161,7 +158,7 @@ impl AccountWebhooksView<'_> {
         let more = json!({ "account": self.jid().as_str(), "to": message.to().map(Jid::as_str) });
         let data = message_data(message, archived.map(|id| self.ids().encode(id)).as_deref(), more);
         self.emit_event(EventDraft {
-            audience,
+            covered_by,
             ..EventDraft::new(kind, data).with_text(EventText::Message(message))
         });
     }
@@ -177,12 +174,5 @@ impl AccountWebhooksView<'_> {
             let text = error.text.as_deref().map(|text| EventText::Field("reason", text));
             self.emit_event(EventDraft { text, ..EventDraft::new(WebhookEventKind::MessageRefused, data) });
         }
-    }
-
-    /// True for the text with which a room of this server reports a change of membership.
-    fn is_room_notice(&self, message: &Stanza) -> bool {
-        message.from().is_some_and(|from| from.is_bare() && self.hosts().is_room_service(from.domain()))
-            && message.has_child("body", ns::CLIENT)
-            && message.has_child("no-permanent-store", ns::HINTS)
     }
 }

@@ -11,16 +11,14 @@ use stentor_entity_core::protocol::subscriptions::RoomSubscription;
 use stentor_entity_core::stanza::mucsub::MucSubNode;
 use stentor_entity_core::stanza::notification_filter::message_notification_kind;
 use stentor_entity_core::stanza::xep_0452_mentions::mentioning_message;
-use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{Jid, MessageType, Stanza, ns};
 
-/// The programs that get `message.offline` for a mention from the room of this subscription.
-fn mention_audience(subscription: Option<&RoomSubscription>) -> EventAudience {
-    if subscription.is_some_and(|own| !own.is_over && MucSubNode::Messages.is_in(own.log.nodes)) {
-        EventAudience::NotSubscribedTo(WebhookEventKind::RoomMessageMissed)
-    } else {
-        EventAudience::All
-    }
+/// The other kind of event that reports a mention from the room of this subscription.
+fn kind_covering_mention(subscription: Option<&RoomSubscription>) -> Option<WebhookEventKind> {
+    let gets_messages =
+        subscription.is_some_and(|own| !own.is_over && MucSubNode::Messages.is_in(own.log.nodes));
+    gets_messages.then_some(WebhookEventKind::RoomMessageMissed)
 }
 
 impl AccountWebhooksView<'_> {
@@ -124,9 +122,9 @@ impl AccountWebhooksView<'_> {
             let query = StoreQuery::Record { collection: SUBSCRIPTIONS, key: room.into() };
             let mention = message.clone();
             let is_reading = self.query(vec![query], move |account, results| {
-                let audience = mention_audience(RoomSubscription::from_results(&results).as_ref());
-                account.emit_message_event_for(
-                    audience,
+                let covered_by = kind_covering_mention(RoomSubscription::from_results(&results).as_ref());
+                account.emit_message_event_unless(
+                    covered_by,
                     WebhookEventKind::MessageOffline,
                     &mention,
                     archived,
@@ -136,8 +134,8 @@ impl AccountWebhooksView<'_> {
                 return;
             }
         }
-        let audience = mention_audience(self.all_listeners().subscriptions().get(room));
-        self.emit_message_event_for(audience, WebhookEventKind::MessageOffline, message, archived);
+        let covered_by = kind_covering_mention(self.all_listeners().subscriptions().get(room));
+        self.emit_message_event_unless(covered_by, WebhookEventKind::MessageOffline, message, archived);
     }
 
     pub(super) fn emit_room_missed_event(&mut self, message: &Stanza) {

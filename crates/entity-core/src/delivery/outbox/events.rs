@@ -47,9 +47,8 @@ impl ReliableDelivery {
         let domain = source.jid().domain();
         let named =
             hosts.webhooks.iter().filter(|webhook| Some(&webhook.name) == event_draft.receiver.as_ref());
-        let subscribed = hosts
-            .webhooks_for(kind, domain)
-            .filter(|webhook| event_draft.audience.includes(webhook.written_for, &webhook.kinds));
+        let subscribed =
+            hosts.webhooks_for(kind, domain).filter(|webhook| !event_draft.is_redundant_for(&webhook.kinds));
         let webhooks: Vec<_> = subscribed.chain(named).collect();
         if webhooks.is_empty() {
             return;

@@ -1,7 +1,7 @@
 //! Scripts decide again about existing subscriptions. An occupant is asked at each visit, but a subscription lasts.
 //!
-//! A refusal ends a subscription. If the script may have been written only for people who enter, as a rule about opening
-//! hours is, the subscription is suspended instead. It gives no access until the scripts admit the person again.
+//! A refusal ends a subscription. After a ban, it is suspended: it gives no access until the scripts have admitted the
+//! person, and they are asked again if they fail.
 
 use super::room::RoomMucSubView;
 use crate::room::{AccessKind, RoomMemberDelivery};
@@ -89,10 +89,6 @@ impl RoomMucSubView<'_> {
         self.lift_ban(&user);
         match self.authorize_person(&user, AccessKind::Subscription, claims) {
             None => {}
-            Some(Ok(terms)) if terms.is_suspended => {
-                let last = self.last_message();
-                self.transition(&user, |delivery| delivery.suspend(last));
-            }
             Some(Err(error)) if error.kind != StanzaErrorType::Wait => {
                 self.interrupt(vec![user], SubscriptionObstacle::Refused)
             }

@@ -9,7 +9,7 @@ use stentor_engine::EntityKey;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::operators::{MissedMessages, MissedMessagesRequest};
 use stentor_entity_core::room_model::{RoomAffiliation, is_subject};
-use stentor_entity_core::webhooks::{EventAudience, EventDraft, EventText, WebhookEventKind, message_data};
+use stentor_entity_core::webhooks::{EventDraft, EventText, WebhookEventKind, message_data};
 use stentor_xmpp::{BareJid, Jid, Stanza};
 
 /// The source of a room's events.
@@ -35,12 +35,6 @@ impl RoomListener for RoomWebhooks {
                 if matches!(room.lifecycle(), RoomLifecycle::Open) {
                     room.emit_membership(user, before, actor);
                 }
-            }
-            // Before 0.4, the deletion of an account ended its membership, and the restoration began it again.
-            RoomFact::AccountDeleted { user, is_deleted } => {
-                let ranks = (room.members().accepted(user), RoomAffiliation::None);
-                let change = if is_deleted { ranks } else { (ranks.1, ranks.0) };
-                room.emit_affiliation_change(user, change, None, EventAudience::Before0_4);
             }
             RoomFact::AccountChanged(user) => room.forget_verdict(user),
             RoomFact::RulesChanged if !room.verdicts.is_empty() => room.verdicts.clear(),
@@ -70,18 +64,7 @@ impl RoomWebhooksView<'_> {
     }
 
     fn emit_membership(&mut self, user: &BareJid, before: RoomAffiliation, actor: Option<&Jid>) {
-        let audience =
-            if self.is_account_deleted(user) { EventAudience::From0_4 } else { EventAudience::All };
-        self.emit_affiliation_change(user, (before, self.members().accepted(user)), actor, audience);
-    }
-
-    fn emit_affiliation_change(
-        &mut self,
-        user: &BareJid,
-        (before, affiliation): (RoomAffiliation, RoomAffiliation),
-        actor: Option<&Jid>,
-        audience: EventAudience,
-    ) {
+        let affiliation = self.members().accepted(user);
         if affiliation == before || !self.has_webhook(WebhookEventKind::RoomMembership) {
             return;
         }
@@ -92,7 +75,7 @@ impl RoomWebhooksView<'_> {
             "previous": before.name(),
             "actor": actor.map(Jid::bare),
         });
-        self.emit_event(EventDraft { audience, ..EventDraft::new(WebhookEventKind::RoomMembership, data) });
+        self.emit_event(EventDraft::new(WebhookEventKind::RoomMembership, data));
     }
 
     /// The fields of each event about a message of this person.
@@ -104,17 +87,14 @@ impl RoomWebhooksView<'_> {
 
     /// Emits the events for a message of this person that the room has stored.
     fn emit_message_events(&mut self, by: &BareJid, message: &Stanza, archive_id: Option<&str>) {
-        let mut emit = |kind, text, audience| {
-            if self.has_webhook(kind) {
-                let data = self.room_message_data(by, message, archive_id);
-                self.emit_event(EventDraft { audience, ..EventDraft::new(kind, data).with_text(text) });
-            }
-        };
-        if is_subject(message) {
-            emit(WebhookEventKind::RoomSubject, EventText::Subject(message), EventAudience::All);
-            emit(WebhookEventKind::RoomMessage, EventText::Message(message), EventAudience::Only0_2);
+        let (kind, text) = if is_subject(message) {
+            (WebhookEventKind::RoomSubject, EventText::Subject(message))
         } else {
-            emit(WebhookEventKind::RoomMessage, EventText::Message(message), EventAudience::All);
+            (WebhookEventKind::RoomMessage, EventText::Message(message))
+        };
+        if self.has_webhook(kind) {
+            let data = self.room_message_data(by, message, archive_id);
+            self.emit_event(EventDraft::new(kind, data).with_text(text));
         }
         self.emit_absence(by, message, archive_id);
     }

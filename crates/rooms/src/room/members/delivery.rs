@@ -17,7 +17,8 @@ pub(crate) enum RoomMemberDelivery {
     On(RoomSubscriber),
     /// Changed scripts have not decided about the subscriber yet, who is sent nothing meanwhile.
     Unchecked(RoomSubscriber, LogId),
-    /// The subscription gives no access until the scripts admit the person again.
+    /// The subscription gives no access until the scripts admit the person again, as after a ban. Up to 0.5.0, a
+    /// script's refusal could also cause this state.
     Suspended(RoomSubscriber, LogId),
     /// The account is banned from the server. It will not get the messages of that time.
     Banned(RoomSubscriber, LogId),
@@ -111,7 +112,7 @@ impl RoomMemberDelivery {
         matches!(self, Self::On(_))
     }
 
-    /// True for a subscriber whom the scripts have suspended.
+    /// True for a subscriber who has no access until the scripts admit the person again.
     pub(crate) fn is_suspended(&self) -> bool {
         matches!(self, Self::Suspended(..))
     }
@@ -164,15 +165,6 @@ impl RoomMemberDelivery {
     pub(crate) fn begin_check(self, last: LogId) -> Self {
         match self {
             Self::On(subscriber) => Self::Unchecked(subscriber, last),
-            other => other,
-        }
-    }
-
-    /// The scripts suspend the subscription after the message `last`.
-    pub(crate) fn suspend(self, last: LogId) -> Self {
-        match self {
-            Self::On(subscriber) => Self::Suspended(subscriber, last),
-            Self::Unchecked(subscriber, after) => Self::Suspended(subscriber, after),
             other => other,
         }
     }

@@ -25,7 +25,7 @@ pub(crate) struct SubscriberRecord {
     /// From format level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_in_form: bool,
-    /// True if a ban has suspended the subscription, and not a script. From format level 6.
+    /// True while a ban suspends the subscription. From format level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_banned: bool,
 }

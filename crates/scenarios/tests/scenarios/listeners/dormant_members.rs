@@ -5,13 +5,13 @@ use super::groups::{
     ANNA, BERT, CARL, ROOM, edits, exchange, members, operator_request, people, put, roster, sets,
 };
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, EntityKey, InterfaceVersion, QueryResult};
+use stentor_engine::{EntityCommand, EntityKey, QueryResult};
 use stentor_entity_core::groups::{self, GroupEdit, GroupMemberState, restricting_groups, restriction_query};
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::accounts::{DisableAccount, EnableAccount, RestoreAccount, TrashAccount};
 use stentor_entity_core::room_model::{AffiliationRecord, RoomAffiliation, affiliation_query};
 use stentor_entity_core::scripts::ScriptHook;
-use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
+use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, bare, webhook};
 
 const DORMANT: [GroupMemberState; 2] = [GroupMemberState::Disabled, GroupMemberState::Deleted];
@@ -91,22 +91,15 @@ fn names_that_colleagues_gave_each_other_return_with_them() {
 }
 
 #[test]
-fn deletion_and_restoration_are_changes_of_membership_only_for_a_receiver_of_0_3() {
+fn deletion_and_restoration_are_no_changes_of_membership() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "sales", true, &[ANNA, BERT]);
-    let hook =
-        |name, written_for| Webhook { written_for, ..webhook(name, &[WebhookEventKind::RoomMembership]) };
-    scenario.has_webhooks(&[hook("old", Some(InterfaceVersion::V0_3)), hook("new", None)]);
-    for (state, expected) in
-        [(GroupMemberState::Disabled, json!([])), (GroupMemberState::Deleted, json!(["none", "member"]))]
-    {
+    scenario.has_webhooks(&[webhook("backend", &[WebhookEventKind::RoomMembership])]);
+    for state in DORMANT {
         leaves(&mut scenario, BERT, state);
         scenario.restarts();
         returns(&mut scenario, BERT, state);
-        let affiliations =
-            scenario.receives("old").into_iter().map(|event| event["data"]["affiliation"].clone());
-        assert_eq!(Value::from_iter(affiliations), expected);
-        assert_eq!(scenario.receives("new").len(), 0);
+        assert_eq!(scenario.receives("backend").len(), 0);
     }
 }
 

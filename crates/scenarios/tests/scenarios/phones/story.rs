@@ -309,10 +309,7 @@ fn adds_and_removes_a_device(world: &mut World) {
     world.uses(2, |spare, scenario| spare.joins_by_hand(scenario, FAMILY));
     world.ann_writes("Both");
     world.expect_alerts("spare phone", &[&["Both"], &[], &["Both"]]);
-    world.scenario.command(
-        BEN,
-        EntityCommand::Request(RemoveDevice { id: "/spare".to_owned() }.to_iq()),
-    );
+    world.scenario.command(BEN, EntityCommand::Request(RemoveDevice { id: "/spare".to_owned() }.to_iq()));
     world.ann_writes("Only one");
     world.ann_says(FAMILY, "Just us");
     world.expect_alerts("spare phone is removed", &[&["Only one", "Just us"], &[], &[]]);

@@ -65,7 +65,7 @@ pub(super) fn new_scenario() -> Scenario {
 }
 
 /// The ways in which Carol would get the text `secret`.
-pub(super) const ENTRANCES: &[(&str, Step)] = &[
+const ENTRANCES: &[(&str, Step)] = &[
     ("join", |scenario| scenario.sends(C, &join("carol"))),
     ("subscribe", |scenario| scenario.sends(C, &request("nick='carol'", &["messages"]))),
     ("subscription by a moderator", |scenario| {

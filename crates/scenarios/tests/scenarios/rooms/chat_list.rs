@@ -128,6 +128,34 @@ fn scripts_decide_after_the_ban_and_do_not_lift_it() {
     assert_eq!(texts(&mut scenario, B), "[3]");
 }
 
+/// Up to 0.5.0, a script's refusal could store the same state.
+#[test]
+fn stored_suspended_subscription_is_decided_by_the_scripts() {
+    for is_admitted in [true, false] {
+        let mut scenario = half_read();
+        bans_bob(&mut scenario);
+        scenario.installs_script(ScriptHook::RoomEnter, |_| Err("the service is down".to_owned()));
+        unbans_bob(&mut scenario);
+        logs_in(&mut scenario, B);
+        speaks(&mut scenario, &["3"]);
+        assert_eq!(texts(&mut scenario, B), "");
+        scenario.room_dies(R);
+        if is_admitted {
+            scenario.installs_script(ScriptHook::RoomEnter, |_| Ok(serde_json::Value::Null));
+        } else {
+            scenario.installs_script(ScriptHook::RoomEnter, |call| match call.context["person"].as_str() {
+                Some(BOB) => Ok(serde_json::json!({ "refuse": "No." })),
+                _ => Ok(serde_json::Value::Null),
+            });
+        }
+        scenario.advance_time(120);
+        speaks(&mut scenario, &["4"]);
+        scenario.advance_time(120);
+        assert_eq!(texts(&mut scenario, B).contains("[3]"), is_admitted);
+        assert_eq!(is_bob_listed(&mut scenario), is_admitted);
+    }
+}
+
 #[test]
 fn erased_marker_and_reaction_are_neither_listed_nor_delivered() {
     let mut scenario = half_read();

@@ -4,10 +4,10 @@ use super::declarations::{ALICE, CAROL, declaration, declares};
 use super::subscribers::{between, logs_in, texts};
 use super::{A, C, R, says};
 use serde_json::Value;
-use stentor_engine::{EntityCommand, InterfaceVersion};
+use stentor_engine::EntityCommand;
 use stentor_entity_core::protocol::InternalElement;
 use stentor_entity_core::protocol::conversations::{MuteChat, ReadChat, RefreshChats};
-use stentor_entity_core::webhooks::{Webhook, WebhookEventKind};
+use stentor_entity_core::webhooks::WebhookEventKind;
 use stentor_scenarios::{Scenario, webhook};
 
 /// Alice is online, and Carol is not. Both are members.
@@ -115,16 +115,6 @@ fn missed_mention_is_one_event_for_each_webhook() {
         .sends(C, &format!("<iq type='set' id='u' to='{R}'><unsubscribe xmlns='urn:xmpp:mucsub:0'/></iq>"));
     scenario.closes(C);
     assert_eq!(mentions_carol(&mut scenario, R, ["both", "direct"]), [["message.offline mention"]; 2]);
-}
-
-#[test]
-fn missed_mention_is_also_an_offline_message_for_a_receiver_of_0_3() {
-    let mut scenario = chat(true);
-    let both = webhook("old", &[WebhookEventKind::MessageOffline, WebhookEventKind::RoomMessageMissed]);
-    scenario.has_webhooks(&[Webhook { written_for: Some(InterfaceVersion::V0_3), ..both }]);
-    let [mut events] = mentions_carol(&mut scenario, R, ["old"]);
-    events.sort();
-    assert_eq!(events, ["message.offline mention", "room.message.missed message"]);
 }
 
 #[test]

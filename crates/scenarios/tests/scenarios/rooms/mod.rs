@@ -36,7 +36,7 @@ mod remote_lists;
 mod remote_occupants;
 mod remote_rooms;
 mod room_search;
-mod script_versions;
+mod script_refusals;
 mod settings;
 mod subscribers;
 mod takeovers;

@@ -3,7 +3,6 @@
 use super::*;
 use serde_json::json;
 use std::collections::BTreeSet;
-use stentor_entity_core::InterfaceVersion;
 
 const ROOM: &str = "ball@rooms.a.example";
 
@@ -86,27 +85,23 @@ fn anonymous_room_keeps_the_author_secret() {
 }
 
 #[test]
-fn subject_has_its_own_event_and_is_a_message_only_for_receivers_of_0_2() {
+fn subject_has_its_own_event_and_is_no_message() {
     use WebhookEventKind::{RoomMessage, RoomMessageOffline, RoomSubject};
-    for (written_for, kinds, expected) in [
-        (None, &[RoomMessage, RoomMessageOffline][..], &[][..]),
-        (Some(InterfaceVersion::V0_1), &[RoomMessage], &[]),
-        (Some(InterfaceVersion::V0_2), &[RoomMessage, RoomMessageOffline], &["room.message"]),
-        (Some(InterfaceVersion::V0_3), &[RoomMessage, RoomSubject], &["room.subject"]),
-    ] {
+    for (kinds, expected) in
+        [(&[RoomMessage, RoomMessageOffline], &[][..]), (&[RoomMessage, RoomSubject], &["room.subject"])]
+    {
         let mut scenario = ball(&[]);
         scenario.has_webhooks(&[stentor_entity_core::webhooks::Webhook {
             has_text: true,
-            written_for,
             ..webhook(HOOK, kinds)
         }]);
         scenario
             .sends(JULIET, &format!("<message to='{ROOM}' type='groupchat'><subject>a</subject></message>"));
         let events = scenario.receives(HOOK);
-        assert_eq!(each(&events, "/type"), expected, "{written_for:?}");
+        assert_eq!(each(&events, "/type"), expected, "{kinds:?}");
         for event in events {
             assert!(event["data"]["xml"].as_str().unwrap().contains("<subject>a</subject>"), "{event}");
-            assert_eq!(event["data"]["subject"] == "a", event["type"] == "room.subject", "{event}");
+            assert_eq!(event["data"]["subject"], "a", "{event}");
         }
     }
 }

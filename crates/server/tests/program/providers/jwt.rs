@@ -92,13 +92,11 @@ fn only_an_expired_token_with_a_valid_signature_is_called_expired() {
 }
 
 #[test]
-fn app_for_0_3_is_told_that_an_expired_token_is_not_authorized() {
+fn declared_release_does_not_change_the_failure_for_an_expired_token() {
     let server = CheckedServer::start(&[]);
     let expired = token(json!({ "sub": "juliet", "exp": 1_000 }));
-    for (release, condition) in [("0.3", "<not-authorized/>"), ("0.4", "<credentials-expired/>")] {
-        configure(&server, &format!("{BY_SECRET}written_for = '{release}'\n"), "");
-        assert_contains(&plain(&server, JULIET, &expired).1, condition);
-    }
+    configure(&server, &format!("{BY_SECRET}written_for = '0.3'\n"), "");
+    assert_contains(&plain(&server, JULIET, &expired).1, "<credentials-expired/>");
     stop(server);
 }
 

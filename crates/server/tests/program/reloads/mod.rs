@@ -42,7 +42,6 @@ const TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("webhook.events", "it needs a receiver: the folder webhooks"),
     ("webhook.domains", "it needs a receiver: the folder webhooks"),
     ("webhook.text", "it needs a receiver: the folder webhooks"),
-    ("webhook.written_for", "webhooks::settings::check_names_a_receiver_until_a_reload_declares_its_release"),
     ("webhook.authority", "it needs a receiver: the folder webhooks"),
     ("webhook.answer_seconds_max", "it needs a receiver: the folder webhooks"),
     ("webhook.batch_events_max", "it needs a receiver: the folder webhooks"),

@@ -221,6 +221,30 @@ fn check_and_script_try_report_mistakes() {
 }
 
 #[test]
+fn neither_a_word_nor_a_declared_release_changes_the_events_of_a_script() {
+    const ROOM: &str = "ball@rooms.example.org";
+    let text = "events = { 'room.message', 'room.subject' }
+        function event(it) tally(if it.type == 'room.subject' then 'topics' else it.body or 'empty') end
+        function sent(message) pcall(json.decode, message.body) end";
+    for (line, advice) in [
+        ("", None),
+        ("written_for = '0.4'", Some("rule.luau: written_for has no effect")),
+        ("written_for = '0.2'", Some("CHANGELOG.md")),
+    ] {
+        let server = start();
+        install(&server, &format!("{line}\n{text}"), "");
+        let warnings = server.run_json(&["check"])["mistakes"].to_string();
+        assert!(advice.map_or(!warnings.contains("rule.luau"), |text| warnings.contains(text)), "{warnings}");
+        let mut juliet = online(&server, JULIET);
+        enter(&mut juliet, ROOM, "j");
+        juliet.send(&format!("<message to='{ROOM}' type='groupchat'><subject>Plans</subject></message>"));
+        send_groupchat(&mut juliet, ROOM, "hello");
+        wait_for("the message", || listed(&server)["counters"]["hello"] == 1);
+        assert_eq!(listed(&server)["counters"], serde_json::json!({ "topics": 1, "hello": 1 }), "{line}");
+    }
+}
+
+#[test]
 fn script_try_refuses_values_that_no_server_accepts() {
     let server = start();
     write(&server, "function event(it) call(it.operation, it.input) end", "role = 'administer'");

@@ -35,11 +35,11 @@ fn reload_changes_what_is_sent() {
 }
 
 #[test]
-fn check_names_a_receiver_until_a_reload_declares_its_release() {
+fn declared_release_changes_no_event_and_check_says_so() {
     let receiver = MockWebhookReceiver::start(ReceiverBehavior::Accepts, None);
     let server = start(&receiver, "events = ['room.message']");
     let warnings = || server.run_json(&["check"])["mistakes"].to_string();
-    assert!(warnings().contains("webhook.0.written_for"), "{}", warnings());
+    assert!(!warnings().contains("written_for"), "{}", warnings());
     let mut juliet = juliet(&server);
     let room = "ball@rooms.example.org";
     server.run_json(&["room", "create", room, "--owner", "juliet@example.org"]);
@@ -59,10 +59,15 @@ fn check_names_a_receiver_until_a_reload_declares_its_release() {
             "name = 'backend'\nurl = '{url}'\nsecret_file = 'secret'\nevents = ['room.message']\nwritten_for = '0.2'"
         ),
     );
-    assert!(!warnings().contains("written_for"), "{}", warnings());
+    assert!(
+        warnings().contains("webhook.0.written_for") && warnings().contains("CHANGELOG"),
+        "{}",
+        warnings()
+    );
     says(3, "subject");
-    receiver.wait_for_event("3");
-    assert_eq!(numbers(&receiver.events()), [2, 3]);
+    says(4, "body");
+    receiver.wait_for_event("4");
+    assert_eq!(numbers(&receiver.events()), [2, 4]);
     server.run_json(&["room", "delete", room]);
     server.allow_loaded(room);
 }
