@@ -12,6 +12,7 @@ mod username;
 
 pub use addresses::{AccountJid, AccountOrDomainJid, AnyJid, DomainInput, GroupJid, RoomJid, SessionJid};
 pub use disable_cause::DisableCause;
+pub(crate) use disable_cause::cause_parser;
 pub use file::TextFile;
 pub use member::RoomMemberInput;
 pub use password::PasswordInput;

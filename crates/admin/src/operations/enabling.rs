@@ -45,7 +45,7 @@ impl Operation for Enable {
         let before = context.disabled_record(&self.jid).await?;
         if let Some(record) = before.filter(|record| record.deletion.is_none())
             && let [only] = record.disablings()
-            && only.cause == DisableCause::Banned.into()
+            && only.cause == DisableCause::Banned
         {
             return Err(ControlError::conflict(stays_disabled(&self.jid, only)));
         }
@@ -117,7 +117,7 @@ impl Operation for EnableMany {
 /// Lifts an account's leaving. Fails if it stays disabled for another cause.
 pub(super) async fn enable_leaver(context: &AdminContext, account: AccountJid) -> OperationResult<()> {
     let mut record = context.disabled_record(&account).await?.unwrap_or_else(|| DisabledRecord::new(0));
-    let has_left = record.lift(|disabling| disabling.operator_cause() == Some(DisableCause::Left.into()));
+    let has_left = record.lift(|disabling| disabling.operator_cause() == Some(DisableCause::Left));
     // The account itself refuses if it is deleted.
     let remaining = if record.deletion.is_some() { None } else { record.disablings().first() };
     if has_left || remaining.is_none() {
@@ -144,7 +144,7 @@ pub(super) async fn remaining_causes(
 
 /// Says that an account stays disabled for this cause, and what lifts it.
 fn stays_disabled(account: impl fmt::Display, disabling: &Disabling) -> String {
-    let cause = DisableCause::from(disabling.cause);
+    let cause = disabling.cause;
     let why = cause.describe(disabling.reason.as_deref());
     match cause {
         _ if disabling.by.is_some() => {

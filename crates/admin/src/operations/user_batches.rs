@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{owned_rooms, users};
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
-use crate::inputs::{AccountJid, DisableCause};
+use crate::inputs::{AccountJid, DisableCause, cause_parser};
 use crate::limits::{BATCH_REASON_BYTES_MAX, CONCURRENT_ACCOUNT_CHANGES_MAX};
 use crate::{
     AdminContext, AdminRole, Caller, CallerIdentity, ControlError, ControlErrorKind, Operation,
@@ -154,7 +154,7 @@ pub struct DisableMany {
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
     /// Why: the people have left, are suspended or are banned. Each cause is lifted by itself [default: left]
-    #[arg(long)]
+    #[arg(long, value_parser = cause_parser())]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
     /// A reason to show in their apps

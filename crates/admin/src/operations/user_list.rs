@@ -406,12 +406,12 @@ impl From<DisabledRecord> for DisabledEntry {
     fn from(record: DisabledRecord) -> Self {
         let gravest = record.gravest();
         let others = record.disablings().iter().skip(1).map(|other| FurtherDisabling {
-            cause: other.cause.into(),
+            cause: other.cause,
             reason: other.reason.as_deref().map(Into::into),
         });
         Self {
             age_seconds: age(record.since),
-            cause: Some(gravest.cause.into()),
+            cause: Some(gravest.cause),
             reason: gravest.reason.map(Into::into),
             others: others.collect(),
         }

@@ -14,7 +14,7 @@ use stentor_xmpp::BareJid;
 
 use super::{erasure, invited_people, owned_rooms};
 use crate::cli::{CliError, CliSession};
-use crate::inputs::{AccountJid, DisableCause, PasswordInput};
+use crate::inputs::{AccountJid, DisableCause, PasswordInput, cause_parser};
 use crate::last_administrator::AffectedAccounts;
 use crate::requests::check_reply;
 use crate::{
@@ -159,7 +159,7 @@ pub struct Disable {
     /// The account's address
     pub jid: AccountJid,
     /// Why: the person has left, is suspended or is banned. Each cause is lifted by itself [default: suspended]
-    #[arg(long)]
+    #[arg(long, value_parser = cause_parser())]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<DisableCause>,
     /// A reason to show in the account's clients
@@ -185,7 +185,7 @@ impl Operation for Disable {
             .protect_last_administrator(caller, AffectedAccounts::Account(&self.jid), self.force)
             .await?;
         let cause = self.cause.unwrap_or(DisableCause::Suspended);
-        let request = accounts::DisableAccount { reason: self.reason, cause: Some(cause.into()) };
+        let request = accounts::DisableAccount { reason: self.reason, cause: Some(cause) };
         context.send_request(&self.jid, request).await?;
         Done::OK
     }

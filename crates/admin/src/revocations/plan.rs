@@ -24,7 +24,6 @@ use stentor_xmpp::BareJid;
 use super::entry::{Revocation, RevocationEntry};
 use super::journal::RevocationJournal;
 use crate::administrators::RoleGrant;
-use crate::inputs::DisableCause;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{ApiToken, ControlError, OperationResult};
 
@@ -126,7 +125,7 @@ impl fmt::Display for ReplayStep {
             Self::Password { account, .. } => write!(f, "{account} keeps its changed password"),
             Self::LogOut { account } => write!(f, "{account} stays logged out on all devices"),
             Self::Disable { account, disabling } => {
-                let why = DisableCause::from(disabling.cause).describe(disabling.reason.as_deref());
+                let why = disabling.cause.describe(disabling.reason.as_deref());
                 write!(f, "{account} stays disabled: {why}")
             }
             Self::Role { account, role: None } => write!(f, "{account} stays without a role"),

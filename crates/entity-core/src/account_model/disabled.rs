@@ -1,8 +1,10 @@
 //! The record of a disabled account.
 
 use crate::stored;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::fmt;
 
 /// The key of the record, in the collection `state`. An account without it is enabled.
 pub const DISABLED: &str = "disabled";
@@ -50,18 +52,21 @@ impl Disabling {
 }
 
 /// Why an account is disabled, from the mildest cause to the gravest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum DisableCause {
     /// The person has left, and may come back with others.
     Left,
-    /// Somebody has decided to keep this person out for now.
+    /// The person is kept out until somebody decides otherwise.
     Suspended,
     /// The person is banned.
     Banned,
 }
 
 impl DisableCause {
+    /// All causes.
+    pub const ALL: [Self; 3] = [Self::Left, Self::Suspended, Self::Banned];
+
     /// The cause that a record of 0.4.0 or an export of 0.5.0 stands for if it names none.
     pub fn of_unnamed(reason: Option<&str>) -> Self {
         if reason.is_some() { Self::Suspended } else { Self::Left }
@@ -78,7 +83,21 @@ impl DisableCause {
 
     /// The cause with this [name](Self::name).
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Left, Self::Suspended, Self::Banned].into_iter().find(|cause| cause.name() == name)
+        Self::ALL.into_iter().find(|cause| cause.name() == name)
+    }
+
+    /// The cause with its reason, such as `suspended for “spam”`.
+    pub fn describe(self, reason: Option<&str>) -> String {
+        match reason {
+            Some(reason) => format!("{self} for “{reason:.80}”"),
+            None => self.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for DisableCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
     }
 }
 

@@ -10,7 +10,6 @@ use stentor_jobs::health::summarize_names;
 use super::current::{CurrentPeople, CurrentPerson};
 use super::rows::{ListedPerson, RowReader};
 use crate::cli::plural;
-use crate::inputs::DisableCause;
 use crate::limits::{
     INVITATION_GROUPS_MAX, SHEET_MISSING_QUIET_MAX, SHEET_MISSING_QUIET_PERCENT_MAX, WALK_PAGE_SIZE,
 };
@@ -209,7 +208,7 @@ impl<'a> SheetPlan<'a> {
                 && !self.enables(known)
             {
                 let gravest = disabled.gravest();
-                let why = DisableCause::from(gravest.cause).describe(gravest.reason.as_deref());
+                let why = gravest.cause.describe(gravest.reason.as_deref());
                 self.warnings.push(format!(
                     "line {line}: {jid} is disabled, and stays so until you enable the account ({why})"
                 ));
