@@ -4,14 +4,14 @@ use askama::Template;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stentor_admin::inputs::exact_address;
+use stentor_admin::operations::archive_entries::MessageEntry;
 use stentor_admin::operations::ban::BanReport;
 use stentor_admin::operations::contacts::{self, AddressEntry, ContactEntry};
 use stentor_admin::operations::files::{self, FileEntry};
-use stentor_admin::operations::history::{self, MessageEntry};
 use stentor_admin::operations::nodes::{self, NodeEntry};
 use stentor_admin::operations::space::SpaceReport;
 use stentor_admin::operations::trace::{TraceReport, TracedMessage};
-use stentor_admin::operations::{sending, users};
+use stentor_admin::operations::{history, sending, users};
 use stentor_admin::{Operation, OperationEffect, OperationEntry};
 
 use crate::generic_output::{self, at};

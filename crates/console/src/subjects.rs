@@ -3,7 +3,7 @@
 
 use stentor_admin::inputs::{AccountJid, DisableCause};
 use stentor_admin::operations::{
-    message_lookup, owned_rooms, report_details, reports as report_list, user_selection,
+    history, owned_rooms, report_details, reports as report_list, user_selection,
 };
 use stentor_admin::{OperationEntry, OperationResult};
 
@@ -45,7 +45,7 @@ pub(crate) async fn add(
     }
     match entry.metadata.name {
         "room.retract" => {
-            let input = message_lookup::RoomMessage {
+            let input = history::RoomMessage {
                 room: parse_required("room", values.get("room"))?,
                 id: values.get("id").to_owned(),
             };

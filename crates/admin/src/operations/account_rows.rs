@@ -2,8 +2,6 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use stentor_engine::{EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{CREDENTIALS, collection};
 use stentor_runtime::PasswordOrigin;
 use stentor_xmpp::{BareJid, prepare_password};
 
@@ -52,15 +50,6 @@ pub(super) fn check_password(context: &AdminContext, jid: &BareJid, password: &s
 pub(super) fn password_warning(context: &AdminContext, password: &str) -> Option<String> {
     let is_short = context.administration.check_password_length(password, PasswordOrigin::Page).is_err();
     (is_short && !password.is_empty()).then(|| "the password is short, and so easy to guess".to_owned())
-}
-
-/// True if the store has this account.
-pub(super) async fn exists(context: &AdminContext, jid: &BareJid) -> OperationResult<bool> {
-    let credentials = StoreQuery::Record { collection: collection::ACCOUNT, key: CREDENTIALS.into() };
-    Ok(matches!(
-        context.read_with_retry(&EntityKey::User(jid.clone()), vec![credentials]).await?[..],
-        [QueryResult::Record(Some(_))]
-    ))
 }
 
 /// Creates the account of a row. Returns false if somebody has just taken the name.

@@ -3,12 +3,13 @@
 use futures_util::future::try_join_all;
 use stentor_engine::{EntityKey, LogId, LogRow, QueryResult, StoreQuery};
 use stentor_entity_core::account_model::collection::AUTHORSHIP;
+use stentor_entity_core::admin_tasks::AdminCommand;
+use stentor_entity_core::admin_tasks::purge::{self, PurgeCommand, PurgeResult};
 use stentor_entity_core::delivery::entry::{EntryDirection, LogEntry, contact};
 use stentor_transfer::ExportCursor;
 use stentor_xmpp::BareJid;
 
-use super::ban::may_have_messages;
-use crate::limits::{UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
+use crate::limits::{RETRACTIONS_MAX, UNARCHIVED_ENTRIES_MAX, WALK_PAGE_SIZE};
 use crate::log_pages::LogPages;
 use crate::upgrade::StoreConversion;
 use crate::walk::{EntityWalk, WalkTarget};
@@ -104,4 +105,46 @@ pub(super) async fn message_page(
         }
     }
     Ok((messages, next))
+}
+
+/// Removes a sender's messages since this time from an account or a room. Only entities that know the sender are loaded.
+pub(super) async fn purge_messages(
+    context: &AdminContext,
+    owner: &EntityKey,
+    sender: &BareJid,
+    since: u64,
+    is_dry: bool,
+) -> OperationResult<PurgeResult> {
+    let mut all = PurgeResult::default();
+    if !may_have_messages(context, owner, sender).await? {
+        return Ok(all);
+    }
+    loop {
+        let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
+        let purge_command =
+            PurgeCommand { sender: sender.to_string(), since, before: all.next, retractions, is_dry };
+        let Some(batch) = context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
+        else {
+            // The room has ended, so it has no owner any more.
+            return Ok(PurgeResult { is_sole_owner: false, ..all });
+        };
+        let waiting = all.waiting + batch.waiting;
+        let archived = all.archived + batch.archived;
+        all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
+        if all.next.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+pub(super) async fn may_have_messages(
+    context: &AdminContext,
+    owner: &EntityKey,
+    sender: &BareJid,
+) -> OperationResult<bool> {
+    let hosts = context.hosts();
+    let results = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
+    Ok(purge::is_sender_known(owner, sender, &hosts, &results)
+        && (matches!(owner, EntityKey::Room(_))
+            || purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?)))
 }

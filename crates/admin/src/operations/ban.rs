@@ -8,17 +8,18 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityCommand, EntityKey};
 use stentor_entity_core::admin_tasks::AdminCommand;
-use stentor_entity_core::admin_tasks::purge::{self, PurgeCommand, PurgeResult, WithholdResult};
+use stentor_entity_core::admin_tasks::purge::{PurgeCommand, PurgeResult, WithholdResult};
 use stentor_xmpp::BareJid;
 use tokio::time::sleep;
 
+use super::authored_messages::purge_messages;
 use super::ban_list::{AccountOrigin, origin, rules_name};
 use super::space::size;
 use super::{files, invitation_list, reports, rooms, users};
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause, DomainInput, RoomJid, TimeInput};
 use crate::last_administrator::AffectedAccounts;
-use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, RETRACTIONS_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
+use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, WALK_ATTEMPTS_MAX, WALK_RETRY_DELAY};
 use crate::walk::{EntityWalk, WalkTarget, record_failure};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,
@@ -302,48 +303,6 @@ impl Ban {
         }
         Ok(all)
     }
-}
-
-/// Removes a sender's messages since this time from an account or a room. Only entities that know the sender are loaded.
-pub(super) async fn purge_messages(
-    context: &AdminContext,
-    owner: &EntityKey,
-    sender: &BareJid,
-    since: u64,
-    is_dry: bool,
-) -> OperationResult<PurgeResult> {
-    let mut all = PurgeResult::default();
-    if !may_have_messages(context, owner, sender).await? {
-        return Ok(all);
-    }
-    loop {
-        let retractions = RETRACTIONS_MAX.saturating_sub(all.archived);
-        let purge_command =
-            PurgeCommand { sender: sender.to_string(), since, before: all.next, retractions, is_dry };
-        let Some(batch) = context.run_task::<PurgeResult>(owner, AdminCommand::Purge(purge_command)).await?
-        else {
-            // The room has ended, so it has no owner any more.
-            return Ok(PurgeResult { is_sole_owner: false, ..all });
-        };
-        let waiting = all.waiting + batch.waiting;
-        let archived = all.archived + batch.archived;
-        all = PurgeResult { waiting, archived, requests: all.requests + batch.requests, ..batch };
-        if all.next.is_none() {
-            return Ok(all);
-        }
-    }
-}
-
-pub(super) async fn may_have_messages(
-    context: &AdminContext,
-    owner: &EntityKey,
-    sender: &BareJid,
-) -> OperationResult<bool> {
-    let hosts = context.hosts();
-    let results = context.read_with_retry(owner, purge::probe_queries(owner, sender, &hosts)).await?;
-    Ok(purge::is_sender_known(owner, sender, &hosts, &results)
-        && (matches!(owner, EntityKey::Room(_))
-            || purge::has_rows(&context.read_with_retry(owner, purge::second_probe_queries(sender)).await?)))
 }
 
 impl BanReport {

@@ -10,7 +10,8 @@ use stentor_entity_core::protocol::subscriptions::RoomDetails;
 use stentor_entity_core::{ArchivedMessage, mentioning_message};
 use stentor_xmpp::{MessageType, Stanza};
 
-use super::archives::{ArchiveEntry, DeletedMessageCount};
+use super::archive_entries::ArchiveEntry;
+use super::archives::DeletedMessageCount;
 use crate::cli::{CliError, CliSession, plural, table};
 use crate::inputs::{AccountJid, AnyJid};
 use crate::{

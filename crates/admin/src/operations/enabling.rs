@@ -9,7 +9,7 @@ use stentor_entity_core::account_model::{DisabledRecord, Disabling};
 use stentor_entity_core::protocol::accounts::{EnableAccount, EnableIfAllowed};
 use stentor_xmpp::BareJid;
 
-use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
+use super::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause};
 use crate::{

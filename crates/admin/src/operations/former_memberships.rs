@@ -9,9 +9,9 @@ use stentor_entity_core::groups::{GroupEdit, NewGroupMember};
 use stentor_jobs::trash::{FormerGroupMembership, TrashEntry};
 use stentor_xmpp::BareJid;
 
+use super::group_membership::existing_group;
 use super::group_names::group_address;
 use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
-use super::user_groups::existing_group;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};
 

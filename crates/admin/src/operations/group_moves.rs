@@ -11,11 +11,11 @@ use stentor_entity_core::registry::RegistryRequest;
 use stentor_xmpp::BareJid;
 use tokio::sync::Mutex;
 
+use super::account_batch::{AccountBatchReport, SkippedAccount, accounts_target};
 use super::consequences::check_warnings;
+use super::group_membership::editable_group;
 use super::invited_groups::GroupInvitations;
 use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson, ids};
-use super::user_batches::{AccountBatchReport, SkippedAccount, accounts_target};
-use super::user_groups::editable_group;
 use crate::audit::list_addresses;
 use crate::cli::{CliError, CliSession, plural};
 use crate::inputs::{AccountJid, GroupJid};

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use stentor_entity_core::groups::{CONTACTS_MAX, GroupEdit, GroupFlags, NewGroupMember};
 
 use super::consequences::{check_warnings, warnings_of};
+use super::group_restrictions::{kept_restriction_warning, wait_for_restriction_of_all};
 use super::invited_groups::GroupInvitations;
 use super::member_plan::{GroupMemberPlan, PlannedGroupChange, PlannedPerson};
-use super::restrictions::{kept_restriction_warning, wait_for_restriction_of_all};
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::check_name;

@@ -11,7 +11,9 @@ use stentor_entity_core::{ArchiveIds, ArchivedChat, ArchivedMessage, FullTextFil
 use stentor_xml::ElementBuilder;
 use stentor_xmpp::{IqType, ns};
 
-use super::archives::{ArchiveEntry, DeletedMessageCount};
+use super::archive_entries::MessageEntry;
+use super::archives::DeletedMessageCount;
+use super::message_lookup::{ArchiveReader, line};
 use super::rooms::require_room_service;
 use super::sending::validate_text;
 use crate::cli::{CliError, CliSession, plural};
@@ -36,27 +38,6 @@ pub struct Search {
     /// The `next` value of the previous page
     #[arg(skip)]
     pub after: Option<String>,
-}
-
-/// A message that was found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct MessageEntry {
-    /// The message's archive id, as clients see it.
-    pub id: String,
-    /// In a room: the author's real address.
-    pub author: Option<String>,
-    /// The message.
-    #[serde(flatten)]
-    #[schemars(description = "")]
-    pub message: ArchiveEntry,
-}
-
-impl MessageEntry {
-    /// The entry for a message that has this id in its archive.
-    pub(super) fn new(id: String, message: ArchivedMessage) -> Self {
-        let author = message.author.as_ref().map(ToString::to_string);
-        Self { message: ArchiveEntry::new(id.clone(), message), id, author }
-    }
 }
 
 impl Operation for Search {
@@ -345,4 +326,37 @@ fn lines(page: &CursorPage<MessageEntry>) -> Vec<String> {
         [message.time.clone(), id.clone()].into_iter().chain(shown).collect()
     };
     crate::cli::table(&["TIME", "ID", "FROM", "TEXT"], &page.entries.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Show one message of a room
+#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RoomMessage {
+    /// The room's address
+    pub room: RoomJid,
+    /// The message's id, as `stentor room history` shows it
+    #[arg(allow_hyphen_values = true)]
+    pub id: String,
+}
+
+impl Operation for RoomMessage {
+    const METADATA: OperationMetadata =
+        OperationMetadata::new("room.message", AdminRole::Moderate, OperationEffect::Discloses);
+    type Output = MessageEntry;
+
+    fn target(&self) -> OperationTarget {
+        OperationTarget::room(&self.room).detail(self.id.clone())
+    }
+
+    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<MessageEntry> {
+        require_room_service(context, &self.room)?;
+        let archive = ArchiveReader::open(context, EntityKey::Room(self.room.0.clone())).await?;
+        let missing =
+            || ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room));
+        archive.by_id(&self.id).await?.ok_or_else(missing)
+    }
+
+    fn format_output(&self, entry: &MessageEntry) -> Vec<String> {
+        vec![line(entry)]
+    }
 }

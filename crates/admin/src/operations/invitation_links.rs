@@ -8,10 +8,9 @@ use stentor_entity_core::account_model::invitations::{invitation_probe, invitati
 use stentor_entity_core::admin_tasks::{AdminCommand, format_timestamp};
 use stentor_xmpp::BareJid;
 
-use super::invitation_list::query_invitations;
 use super::invitations::invitation_url;
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names};
-use super::invited_people::usable;
+use super::invited_people::{query_invitations, usable};
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::DomainInput;
 use crate::listing::{CursorPage, PerHostList};

@@ -13,11 +13,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, StoreQuery};
 use stentor_entity_core::account_model::invitations::{invitation_id, invitation_probe};
-use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationSummary, format_timestamp};
+use stentor_entity_core::admin_tasks::{AdminCommand, InvitationSummary, format_timestamp};
 use stentor_xmpp::BareJid;
 
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names};
-use super::{invited_people, profiles};
+use super::invited_people::{self, query_invitations};
+use super::profiles;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput, text_input};
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -143,14 +144,6 @@ fn entry(
         is_expired: ends <= AdminContext::now(),
         is_renewable: token.is_some(),
     }
-}
-
-pub(super) async fn query_invitations(
-    context: &AdminContext,
-    issuer: &EntityKey,
-    task: AdminCommand,
-) -> OperationResult<InvitationPage> {
-    Ok(context.run_task(issuer, task).await?.unwrap_or_default())
 }
 
 impl PerHostList for List {

@@ -9,8 +9,7 @@ use stentor_entity_core::admin_tasks::{AdminCommand, InvitationSummary};
 use stentor_entity_core::groups::{self, GROUP_RECORDS, GroupRecord, KEPT_RESTRICTION_REFERENCE};
 use stentor_xmpp::BareJid;
 
-use super::invitation_list::query_invitations;
-use super::invited_people::{open_invitations, usable};
+use super::invited_people::{open_invitations, query_invitations, usable};
 use super::member_plan::{PlannedGroupChange, PlannedPerson};
 use crate::limits::WALK_PAGE_SIZE;
 use crate::{AdminContext, ControlError, OperationResult};

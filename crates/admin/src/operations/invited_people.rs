@@ -14,18 +14,18 @@ use stentor_entity_core::account_model::invitations::{
 };
 use stentor_entity_core::account_model::profile::ProfileSummary;
 use stentor_entity_core::admin_tasks::{AdminCommand, InvitationPage, InvitationSummary, format_timestamp};
-use stentor_entity_core::protocol::invitations::RevokeInvitations;
 use stentor_xmpp::BareJid;
 
-use super::account_rows::exists;
-use super::invitation_list::query_invitations;
+use super::account_lookup::exists;
 use super::invited_groups::{InvitedGroup, InvitedGroupRecords, group_names, is_invited_to};
-use super::profiles;
 use crate::cli::{CliError, CliSession};
 use crate::limits::{CONTROL_PAGE_ENTRIES_MAX, SEARCH_RESULTS_MAX, WALK_PAGE_SIZE};
 use crate::name_index::NameQuery;
 use crate::walk::{EntityWalk, WalkTarget};
-use crate::{AdminContext, Caller, ControlError, ControlErrorKind, Operation, OperationResult};
+use crate::{AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationResult};
+
+/// The lowest role that may see people's names.
+pub(super) const ROLE_FOR_NAMES: AdminRole = AdminRole::Moderate;
 
 /// Somebody who is invited, and has no account yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -158,7 +158,7 @@ pub(super) async fn in_group(
     group: &BareJid,
 ) -> OperationResult<Vec<InvitedPerson>> {
     let mut people = find(context, &group.to_domain(), Some(group), None, usize::MAX).await?;
-    if !caller.may_call(&profiles::List::METADATA) {
+    if caller.role < ROLE_FOR_NAMES {
         for person in &mut people {
             person.name = None;
         }
@@ -225,18 +225,6 @@ pub(super) async fn explain_missing<T>(
     )))
 }
 
-/// Deletes the invitations for an address without an account. Returns the warning that says so, if there were any.
-pub(super) async fn erase(context: &AdminContext, jid: &BareJid) -> OperationResult<Option<String>> {
-    if invitations_for(context, jid).await?.is_empty() {
-        return Ok(None);
-    }
-    let revoke = RevokeInvitations { contact: jid.to_string(), name: jid.local().map(Into::into) };
-    context.send_request(&jid.to_domain(), revoke).await?;
-    let warning =
-        format!("{jid} had no account; the invitation is deleted, with the person's name and groups");
-    Ok(Some(warning))
-}
-
 /// The invited people as text.
 pub(super) fn lines(people: &[InvitedPerson]) -> Vec<String> {
     let line = |person: &InvitedPerson| {
@@ -258,4 +246,12 @@ pub(super) fn call_and_print<O: Operation>(
         *option(&mut operation) = true;
     }
     cli_session.call_and_print(&operation).map(drop)
+}
+
+pub(super) async fn query_invitations(
+    context: &AdminContext,
+    issuer: &EntityKey,
+    task: AdminCommand,
+) -> OperationResult<InvitationPage> {
+    Ok(context.run_task(issuer, task).await?.unwrap_or_default())
 }

@@ -1,52 +1,11 @@
-//! `stentor room message`, and the store queries that find single messages in an archive.
+//! The store queries that find single messages in an archive.
 
-use clap::Args;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use stentor_engine::{EntityKey, LogId, QueryResult, StoreQuery};
 use stentor_entity_core::archive::aliases;
 use stentor_entity_core::{ArchiveIds, ArchivedMessage};
 
-use super::history::MessageEntry;
-use super::rooms::require_room_service;
-use crate::inputs::RoomJid;
-use crate::{
-    AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
-    OperationResult, OperationTarget,
-};
-
-/// Show one message of a room
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RoomMessage {
-    /// The room's address
-    pub room: RoomJid,
-    /// The message's id, as `stentor room history` shows it
-    #[arg(allow_hyphen_values = true)]
-    pub id: String,
-}
-
-impl Operation for RoomMessage {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("room.message", AdminRole::Moderate, OperationEffect::Discloses);
-    type Output = MessageEntry;
-
-    fn target(&self) -> OperationTarget {
-        OperationTarget::room(&self.room).detail(self.id.clone())
-    }
-
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<MessageEntry> {
-        require_room_service(context, &self.room)?;
-        let archive = ArchiveReader::open(context, EntityKey::Room(self.room.0.clone())).await?;
-        let missing =
-            || ControlError::not_found(format!("there is no message {:.64} in {}", self.id, self.room));
-        archive.by_id(&self.id).await?.ok_or_else(missing)
-    }
-
-    fn format_output(&self, entry: &MessageEntry) -> Vec<String> {
-        vec![line(entry)]
-    }
-}
+use super::archive_entries::MessageEntry;
+use crate::{AdminContext, ControlError, OperationResult};
 
 /// A message as text for people.
 pub(super) fn line(MessageEntry { message, .. }: &MessageEntry) -> String {

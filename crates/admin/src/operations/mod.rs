@@ -1,9 +1,12 @@
 //! The table of operations. Each file has one group of commands.
 
+pub mod account_batch;
+mod account_lookup;
 pub mod account_rows;
 pub(crate) mod account_sheet;
 pub mod administrators;
 pub mod announce;
+pub mod archive_entries;
 pub mod archives;
 pub mod audit;
 mod authored_messages;
@@ -29,8 +32,10 @@ pub mod files;
 pub(crate) mod former_memberships;
 pub mod group_batches;
 pub mod group_list;
+mod group_membership;
 pub mod group_moves;
 mod group_names;
+mod group_restrictions;
 pub mod groups;
 pub mod history;
 pub mod invitation_links;
@@ -62,6 +67,7 @@ pub mod room_declaration;
 pub mod room_defaults;
 pub mod room_list;
 pub mod room_members;
+mod room_owners;
 pub mod room_settings;
 pub mod rooms;
 pub mod s2s;
@@ -78,6 +84,8 @@ pub mod subscribers;
 pub mod tokens;
 pub mod trace;
 pub mod transfer;
+pub mod transfer_export;
+mod transfer_owners;
 pub mod upgrade;
 pub mod user_batches;
 pub mod user_count;
@@ -205,7 +213,7 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<room_defaults::ShowRoomDefaults>(),
     OperationEntry::new::<room_defaults::Set>(),
     OperationEntry::new::<history::History>(),
-    OperationEntry::new::<message_lookup::RoomMessage>(),
+    OperationEntry::new::<history::RoomMessage>(),
     OperationEntry::new::<history::Retract>(),
     OperationEntry::new::<history::Clear>(),
     OperationEntry::new::<sending::Post>(),
@@ -257,8 +265,8 @@ pub static OPERATIONS: &[OperationEntry] = &[
     OperationEntry::new::<transfer::RecordKeyless>(),
     OperationEntry::new::<transfer::QueryPrevious>(),
     OperationEntry::new::<transfer::File>(),
-    OperationEntry::new::<transfer::ListOwners>(),
-    OperationEntry::new::<transfer::Export>(),
+    OperationEntry::new::<transfer_export::ListOwners>(),
+    OperationEntry::new::<transfer_export::Export>(),
     OperationEntry::new::<backup::Backup>(),
     OperationEntry::new::<backup::Stream>(),
     OperationEntry::new::<backups::List>(),

@@ -12,7 +12,7 @@ use stentor_entity_core::protocol::declarations::UserCreatedPolicy;
 use stentor_entity_core::protocol::node_commands::{NodeDeclaration, NodeDeclared};
 use stentor_xmpp::{BareJid, Jid};
 
-use super::erasure;
+use super::account_lookup;
 use super::node_details::{NodeMemberState, member_table};
 use super::nodes::{node_entity, node_target, parse_options, send_command};
 use super::room_declaration::audited_people;
@@ -112,7 +112,7 @@ impl AccountState {
     fn warning(self, jid: &BareJid, affiliation: Option<NodeAffiliation>) -> Option<String> {
         Some(match (self, affiliation) {
             (Self::Usable, _) | (Self::Erased, None) => return None,
-            (Self::Erased, _) => erasure::left_out_warning(jid.as_str()),
+            (Self::Erased, _) => account_lookup::left_out_warning(jid.as_str()),
             (Self::Missing, None) => format!("{jid} has no account; check the spelling in `remove`"),
             (Self::Missing, _) => {
                 format!("{jid} has no account; until it has one, no notification waits for it")
@@ -303,7 +303,7 @@ async fn account_state(
     if context.permits(&jid).await?.status.exists {
         return Ok(AccountState::Usable);
     }
-    Ok(if erasure::may_be_erased(context, &jid).await? {
+    Ok(if account_lookup::may_be_erased(context, &jid).await? {
         AccountState::Erased
     } else {
         AccountState::Missing

@@ -11,7 +11,7 @@ use stentor_transfer::{ExportCursor, ExportPage, TransferMessage, TransferOwner,
 use stentor_xmpp::BareJid;
 
 use super::authored_messages::{message_page, written_in};
-use super::{invited_people, transfer};
+use super::{invited_people, transfer_export};
 use crate::inputs::AccountJid;
 use crate::item_pages::ItemPages;
 use crate::{AdminContext, Caller, CallerIdentity, ControlError, OperationResult};
@@ -32,9 +32,9 @@ impl PersonExport {
     }
 
     /// The request for the next page. `None` at the end.
-    pub fn next_request(&self) -> Option<transfer::Export> {
+    pub fn next_request(&self) -> Option<transfer_export::Export> {
         let json = json!(self.remaining.last()?).to_string();
-        Some(transfer::Export { json, begins: None, person: Some(AccountJid(self.person.clone())) })
+        Some(transfer_export::Export { json, begins: None, person: Some(AccountJid(self.person.clone())) })
     }
 
     /// Takes the output of [`Self::next_request`]. Returns the page, after the account, room or node that it is from.
@@ -64,7 +64,7 @@ pub(super) async fn read_page(
     cursor: ExportCursor,
 ) -> OperationResult<ExportPage> {
     if let EntityKey::User(_) = owner {
-        let page = transfer::export_records(context, owner, cursor).await;
+        let page = transfer_export::export_records(context, owner, cursor).await;
         let mut page = invited_people::explain_missing(context, person, page).await?;
         if page.next.is_none() {
             let entities = written_in(context, caller, scope(context, caller)?.as_deref(), person).await?;

@@ -11,6 +11,7 @@ use stentor_xml::{Element, ElementBuilder};
 use stentor_xmpp::ns::VCARD;
 use stentor_xmpp::{BareJid, IqType, ns};
 
+use super::invited_people::ROLE_FOR_NAMES;
 use super::sending::validate_text;
 use crate::cli::table;
 use crate::inputs::AccountJid;
@@ -50,7 +51,7 @@ pub struct ProfileEntry {
 
 impl Operation for List {
     const METADATA: OperationMetadata =
-        OperationMetadata::new("profile.list", AdminRole::Moderate, OperationEffect::Reads);
+        OperationMetadata::new("profile.list", ROLE_FOR_NAMES, OperationEffect::Reads);
     type Output = Vec<ProfileEntry>;
 
     fn target(&self) -> OperationTarget {

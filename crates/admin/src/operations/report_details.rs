@@ -12,7 +12,7 @@ use stentor_entity_core::delivery::entry::contact;
 use stentor_entity_core::first_log_id_at;
 use stentor_xmpp::{BareJid, Jid};
 
-use super::history::MessageEntry;
+use super::archive_entries::MessageEntry;
 use super::message_lookup::{ArchiveReader, line};
 use super::reports::{ReportEntry, ReportId, entry, report_lines};
 use crate::{

@@ -14,7 +14,7 @@ use stentor_entity_core::protocol::declarations::{
 use stentor_entity_core::room_model::RoomAffiliation;
 use stentor_xmpp::{BareJid, IqType};
 
-use super::erasure;
+use super::account_lookup;
 use super::room_members::{RoomMemberState, UnsubscribedReason, settled_members};
 use super::room_settings::{
     AFFILIATION_SETTINGS, SettingAssignment, changes, check_setting_names, check_setting_values,
@@ -217,7 +217,7 @@ impl Operation for Set {
         for member in &mut members {
             if erased.contains(&member.jid) {
                 member.reason = Some(UnsubscribedReason::NoAccount);
-                warnings.push(erasure::left_out_warning(&member.jid));
+                warnings.push(account_lookup::left_out_warning(&member.jid));
             }
         }
         Ok(DeclaredRoom {
@@ -299,7 +299,7 @@ async fn declare(
     }
     let profile = if is_local { context.profile_summary(&jid).await? } else { None };
     let has_no_account = is_local && profile.is_none();
-    if has_no_account && erasure::may_be_erased(context, &jid).await? {
+    if has_no_account && account_lookup::may_be_erased(context, &jid).await? {
         return Ok(None);
     }
     let default_nick = match (&person.nickname, profile) {

@@ -1,68 +1,28 @@
-//! The steps of `stentor import` and `stentor export`. These commands read and write files in their own process, and
-//! pass the data to and from the server in the JSON of `stentor_transfer`.
+//! The steps of `stentor import`. The command reads its files in its own process, and
+//! passes the data to the server in the JSON of `stentor_transfer`.
 
 use clap::Args;
 use futures_util::future::try_join_all;
 use schemars::JsonSchema;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use stentor_engine::{EntityCommand, EntityKey, FormatChange, QueryResult, StoreQuery};
+use stentor_engine::{EntityKey, FormatChange};
 use stentor_entity_core::groups::GroupImport;
-use stentor_entity_core::transfer::{
-    export_page, export_queries, owner_key, parse_credentials, parse_progress, request,
-};
+use stentor_entity_core::transfer::{parse_credentials, parse_progress, request};
 use stentor_entity_core::{ArchiveRetention, DomainRole, HostRules, erasure, transfer as stored};
 use stentor_transfer::{
-    ExportCursor, ExportPage, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord,
-    TransferRecordKind,
+    ExportCursor, ImportBatch, ImportQuery, ImportedOwner, TransferOwner, TransferRecord, TransferRecordKind,
 };
 use stentor_xmpp::BareJid;
 
-use super::person_export;
-use crate::inputs::{AccountJid, DomainInput};
+use super::transfer_owners::{audited_target, directory, entity, group_jid, read};
+use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
-use crate::target::AuditedDomain;
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, Operation, OperationEffect, OperationMetadata,
     OperationResult, OperationTarget,
 };
-
-fn read<T: DeserializeOwned>(json: &str) -> OperationResult<T> {
-    // The error would quote the data.
-    serde_json::from_str(json).map_err(|_| ControlError::bad_request("the JSON has an unexpected structure"))
-}
-
-/// Returns the entity key of an owner. Fails unless its domain is served in the matching role (accounts, rooms, nodes).
-fn entity(context: &AdminContext, owner: &TransferOwner) -> OperationResult<EntityKey> {
-    let key = owner_key(owner).ok_or_else(|| ControlError::bad_request("the address is invalid"))?;
-    let role = match key {
-        EntityKey::Room(_) => DomainRole::Rooms,
-        EntityKey::Node(_) => DomainRole::Nodes,
-        _ => DomainRole::Accounts,
-    };
-    match context.hosts().domains.with_role(key.jid().domain(), role) {
-        Some(_) => Ok(key),
-        None => Err(ControlError::not_found(format!(
-            "{} is not served here; `stentor domain list` shows the domains",
-            key.jid().domain()
-        ))),
-    }
-}
-
-/// The target of the first step for an account or a domain. It needs rights over the whole server, but the domain's audit
-/// log gets the entry.
-fn audited_target(address: &str) -> OperationTarget {
-    let domain = address.rsplit_once('@').map_or(address, |(_, domain)| domain);
-    OperationTarget::server()
-        .with_audited_domain(AuditedDomain::HostOf(domain.to_owned()))
-        .detail(address.to_owned())
-}
-
-fn group_jid(owner: &TransferOwner) -> Option<BareJid> {
-    let TransferOwner::Group(group) = owner else { return None };
-    BareJid::parse(group).ok()
-}
 
 /// Show the settings of a domain that limit what can be imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
@@ -203,7 +163,7 @@ impl Operation for Import {
             return Ok(json!((context.import_group(&group, &batch).await?, false)));
         }
         if let EntityKey::User(person) = &key
-            && super::erasure::may_be_erased_here(context, person).await?
+            && super::account_lookup::may_be_erased_here(context, person).await?
         {
             return Ok(json!((stentor_transfer::ImportProgress::Erased, false)));
         }
@@ -375,26 +335,6 @@ async fn imported_owners(
     Ok((imported, Some(ExportCursor { stage: stage + usize::from(after.is_none()), after })))
 }
 
-/// A page of the addresses of rooms, or the names of nodes, in the directory of a service.
-async fn directory(
-    context: &AdminContext,
-    service: &BareJid,
-    after: Option<String>,
-    limit: usize,
-) -> OperationResult<Vec<String>> {
-    let query = StoreQuery::Records {
-        collection: erasure::DIRECTORY,
-        after: after.map(Into::into),
-        limit: limit as u32,
-    };
-    match context.administration.read(EntityKey::Service(service.clone()), vec![query]).await.pop() {
-        Some(QueryResult::Records(records)) => {
-            Ok(records.into_iter().map(|record| record.key.into()).collect())
-        }
-        _ => Err(ControlError::failed()),
-    }
-}
-
 /// List, read or store uploaded files, a part at a time
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -432,128 +372,4 @@ impl Operation for File {
     fn format_output(&self, output: &Value) -> Vec<String> {
         vec![output.to_string()]
     }
-}
-
-/// List the rooms or the nodes of a host, as owners of an export
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ListOwners {
-    /// The host
-    pub domain: DomainInput,
-    /// List the host's nodes instead of its rooms
-    #[arg(long)]
-    #[serde(default)]
-    pub is_nodes: bool,
-    /// The last address or name of the previous page
-    #[arg(skip)]
-    pub after: Option<String>,
-    /// The service of the last node of the previous page
-    #[arg(skip)]
-    pub service: Option<String>,
-}
-
-impl Operation for ListOwners {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("transfer.list", AdminRole::Administer, OperationEffect::Reads)
-            .local_only()
-            .part_of("export");
-    type Output = Value;
-
-    fn target(&self) -> OperationTarget {
-        OperationTarget::server()
-    }
-
-    async fn run(self, context: &AdminContext, _: &Caller) -> OperationResult<Value> {
-        let hosts = context.hosts();
-        let services = match self.is_nodes {
-            true => hosts.pubsub_domains(&self.domain),
-            false => hosts.muc_domain(&self.domain).map(Into::into).into_iter().collect(),
-        };
-        let first =
-            services.iter().position(|service| Some(&**service) == self.service.as_deref()).unwrap_or(0);
-        let mut after = self.after;
-        for service in services.iter().skip(first) {
-            let Ok(service) = BareJid::parse(service) else { continue };
-            let names = directory(context, &service, after.take(), CONTROL_PAGE_ENTRIES_MAX).await?;
-            let owner = |name: String| match self.is_nodes {
-                true => TransferOwner::Node { service: service.to_string(), name },
-                false => TransferOwner::Room(name),
-            };
-            if !names.is_empty() {
-                return Ok(json!(names.into_iter().map(owner).collect::<Vec<_>>()));
-            }
-        }
-        Ok(json!([]))
-    }
-
-    fn format_output(&self, owners: &Value) -> Vec<String> {
-        vec![owners.to_string()]
-    }
-}
-
-/// Read a page of everything that an account, a host, a room or a node has
-#[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Export {
-    /// The owner and the position at which the page begins, as JSON
-    pub json: String,
-    /// The account or the domain that the command exports, if the audit log does not have this export yet
-    #[arg(long)]
-    pub begins: Option<String>,
-    /// In the export of one person: that person. A room or a node then gives only what the person has written
-    #[arg(long)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub person: Option<AccountJid>,
-}
-
-impl Operation for Export {
-    const METADATA: OperationMetadata =
-        OperationMetadata::new("transfer.export", AdminRole::Administer, OperationEffect::Discloses)
-            .local_only()
-            .part_of("export");
-    type Output = Value;
-
-    fn target(&self) -> OperationTarget {
-        self.begins.as_deref().map_or_else(|| OperationTarget::server().continued(true), audited_target)
-    }
-
-    async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Value> {
-        let (owner, cursor): (TransferOwner, ExportCursor) = read(&self.json)?;
-        let key = entity(context, &owner)?;
-        let page = match (group_jid(&owner), &self.person) {
-            (Some(group), _) => context.export_group(&group).await?,
-            (None, Some(person)) => person_export::read_page(context, caller, person, &key, cursor).await?,
-            (None, None) => export_records(context, &key, cursor).await?,
-        };
-        Ok(json!(page))
-    }
-
-    fn format_output(&self, page: &Value) -> Vec<String> {
-        vec![page.to_string()]
-    }
-}
-
-/// The next page of all that an account, a host, a room or a node has.
-pub(super) async fn export_records(
-    context: &AdminContext,
-    key: &EntityKey,
-    cursor: ExportCursor,
-) -> OperationResult<ExportPage> {
-    let is_account = matches!(key, EntityKey::User(jid) if jid.local().is_some());
-    if is_account && cursor == ExportCursor::default() {
-        context.send_command(key.jid(), EntityCommand::Describe).await?;
-        // This stores which messages were delivered.
-        context.send_command(key.jid(), EntityCommand::Flush).await?;
-    }
-    let kinds = context.hosts().kinds;
-    let mut page = ExportPage { next: Some(cursor), ..ExportPage::default() };
-    while page.pieces.is_empty()
-        && page.unreadable.is_empty()
-        && page.omitted.is_empty()
-        && let Some(cursor) = &page.next
-    {
-        let rows = context.administration.read(key.clone(), export_queries(kinds, key, cursor)).await;
-        page = export_page(kinds, key, cursor, &rows).ok_or_else(ControlError::failed)?;
-    }
-    Ok(page)
 }

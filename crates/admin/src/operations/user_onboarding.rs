@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::{BareJid, prepare_localpart};
 
-use super::{profiles, user_groups, users};
+use super::{group_membership, member_plan, profiles, users};
 use crate::cli::{CliError, CliSession};
 use crate::groups::check_name;
 use crate::inputs::{AccountJid, DomainInput, GroupJid, PasswordInput, accented_username_for, username_for};
@@ -110,7 +110,7 @@ impl Operation for Onboard {
         context.require_served(&domain)?;
         let jid = AccountJid(self.address(context, &domain).await?);
         let groups: Vec<BareJid> = self.groups.into_iter().map(|group| group.0).collect();
-        let groups = user_groups::groups_to_join(context, groups, &domain).await?;
+        let groups = group_membership::groups_to_join(context, groups, &domain).await?;
         users::Add { jid: jid.clone(), password: self.password, no_password: false }
             .run(context, caller)
             .await?;
@@ -123,10 +123,10 @@ impl Operation for Onboard {
             .run(context, caller)
             .await
             .map_err(incomplete)?;
-        let plan = user_groups::plan_for_account(context, &jid, &groups, &[]).await.map_err(incomplete)?;
+        let plan = member_plan::plan_for_account(context, &jid, &groups, &[]).await.map_err(incomplete)?;
         let mut warnings = plan.size_warnings();
         plan.apply(context).await.map_err(incomplete)?;
-        user_groups::wait_for_groups(context, &jid, &groups, &[]).await.map_err(incomplete)?;
+        group_membership::wait_for_groups(context, &jid, &groups, &[]).await.map_err(incomplete)?;
         warnings.extend(users::spelling_warning(&jid));
         Ok(NewAccount { jid: jid.to_string(), warnings })
     }

@@ -12,7 +12,7 @@ use stentor_entity_core::account_model::DisabledRecord;
 use stentor_entity_core::groups::GroupMemberState;
 use stentor_xmpp::{BareJid, is_guest};
 
-use super::account_rows::exists;
+use super::account_lookup::exists;
 use super::user_list::DisabledEntry;
 use crate::inputs::{AccountJid, DomainInput, GroupJid};
 use crate::limits::{SEARCH_CHARS_MAX, SELECTED_ACCOUNTS_MAX, WALK_PAGE_SIZE};

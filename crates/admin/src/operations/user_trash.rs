@@ -15,10 +15,10 @@ use stentor_entity_core::protocol::accounts::{RestoreAccount, TrashAccount};
 use stentor_jobs::trash::TrashEntry;
 use stentor_xmpp::BareJid;
 
+use super::account_batch::{AccountBatch, AccountBatchReport, accounts_target};
 use super::former_memberships::rejoin_groups;
-use super::owned_rooms;
-use super::user_batches::{AccountBatch, AccountBatchReport, accounts_target};
-use super::user_groups::{existing_group, groups_of, poll_until};
+use super::group_membership::{existing_group, groups_of, poll_until};
+use super::room_owners;
 use super::user_selection::check_search_text;
 use crate::cli::{CliError, CliSession, table};
 use crate::inputs::{AccountJid, DomainInput};
@@ -75,7 +75,7 @@ impl Operation for Trash {
         let groups = batch.step(|account| async move { groups_of(context, &account).await }).await?;
         batch.step(|account| trash(context, caller, account, erase_at, self.force)).await?;
         wait_for_lists(context, groups, &batch.accounts, true).await?;
-        let warnings = owned_rooms::warnings(context, caller, &batch.accounts).await;
+        let warnings = room_owners::warnings(context, caller, &batch.accounts).await;
         batch.finish(warnings)
     }
 

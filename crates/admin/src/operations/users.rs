@@ -12,7 +12,8 @@ use stentor_runtime::PasswordOrigin;
 use stentor_runtime::limits::COMMAND_TIMEOUT;
 use stentor_xmpp::BareJid;
 
-use super::{erasure, invited_people, owned_rooms};
+use super::erasure::{self, invitations};
+use super::{invited_people, room_owners};
 use crate::cli::{CliError, CliSession};
 use crate::inputs::{AccountJid, DisableCause, PasswordInput, cause_parser};
 use crate::last_administrator::AffectedAccounts;
@@ -241,7 +242,7 @@ impl Remove {
         if self.room_messages && !self.everywhere {
             erasure::remove_room_messages(context, caller, jid).await?;
         }
-        let warnings = owned_rooms::warnings(context, caller, std::slice::from_ref(jid)).await;
+        let warnings = room_owners::warnings(context, caller, std::slice::from_ref(jid)).await;
         let done = Ok(Done { done: true, warnings });
         let key = EntityKey::User(self.jid.0.clone());
         let mut command = EntityCommand::RemoveAccount;
@@ -303,7 +304,7 @@ impl Operation for Remove {
         let mut done = match removal {
             Ok(done) => done,
             Err(error) => {
-                let warnings = Vec::from_iter(invited_people::erase(context, jid).await?);
+                let warnings = Vec::from_iter(invitations::erase(context, jid).await?);
                 if !was_removed && warnings.is_empty() {
                     return Err(error);
                 }

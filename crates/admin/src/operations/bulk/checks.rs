@@ -4,7 +4,7 @@ use stentor_jobs::limits::GROUP_NAME_BYTES_MAX;
 use stentor_xmpp::{BareJid, prepare_localpart};
 
 use crate::groups::check_name;
-use crate::operations::account_rows::exists;
+use crate::operations::account_lookup::exists;
 use crate::operations::account_sheet::SheetRow;
 use crate::{AdminContext, Caller, OperationResult};
 

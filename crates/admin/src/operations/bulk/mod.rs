@@ -11,7 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use stentor_xmpp::BareJid;
 
-use super::account_rows::{BadRow, check_password, exists};
+use super::account_lookup::exists;
+use super::account_rows::{BadRow, check_password};
 use super::account_sheet::{AccountSheet, SheetKind, SheetRow};
 use super::sheet_groups::SheetGroups;
 use crate::cli::{CliError, CliSession, plural};

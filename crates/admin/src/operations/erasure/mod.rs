@@ -4,11 +4,12 @@
 //! work by. So a repetition completes an interrupted erasure.
 
 mod accounts;
+pub(super) mod invitations;
 mod nodes;
 mod rooms;
 
-use stentor_engine::{EntityCommand, EntityKey, QueryResult, StoreQuery};
-use stentor_entity_core::account_model::{DisableCause, NOT_ERASED, is_imported_removal, removed_name_query};
+use stentor_engine::{EntityCommand, EntityKey};
+use stentor_entity_core::account_model::DisableCause;
 use stentor_entity_core::admin_tasks::AdminCommand;
 use stentor_entity_core::admin_tasks::erasure::{ErasureCommand, ErasureResult};
 use stentor_entity_core::admin_tasks::purge::WithholdResult;
@@ -91,29 +92,6 @@ fn ended_reports_warning(ended: &[ReportEntry]) -> Option<String> {
     (!ended.is_empty()).then(|| {
         format!("the erasure has ended {}: {}", plural(ended.len(), "open report"), described.join("; "))
     })
-}
-
-/// True if a name without an account was erased everywhere, or was removed before the server recorded that.
-pub(super) async fn may_be_erased(context: &AdminContext, person: &BareJid) -> OperationResult<bool> {
-    if context.administration.removed_until(person.clone()).await != Some(u64::MAX) {
-        return Ok(false);
-    }
-    let query = StoreQuery::Record { collection: NOT_ERASED, key: person.local().unwrap_or_default().into() };
-    let results = context.read_with_retry(&EntityKey::User(person.to_domain()), vec![query]).await?;
-    Ok(!matches!(results[..], [QueryResult::Record(Some(_))]))
-}
-
-/// True if a name [may be erased](may_be_erased), and its account was on this server.
-pub(super) async fn may_be_erased_here(context: &AdminContext, person: &BareJid) -> OperationResult<bool> {
-    let Some(name) = person.local() else { return Ok(false) };
-    let results = context.read(EntityKey::User(person.to_domain()), vec![removed_name_query(name)]).await?;
-    let [QueryResult::Record(Some(removed))] = &results[..] else { return Ok(false) };
-    Ok(!is_imported_removal(removed) && may_be_erased(context, person).await?)
-}
-
-/// The warning of a declaration that names an erased person.
-pub(super) fn left_out_warning(person: &str) -> String {
-    format!("{person} is left out, because the account was erased")
 }
 
 /// Returns the bucket's refusal if it keeps old versions.

@@ -13,8 +13,7 @@ use super::erase_at;
 use crate::inputs::RoomJid;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::log_pages::LogPages;
-use crate::operations::authored_messages::message_page;
-use crate::operations::ban::purge_messages;
+use crate::operations::authored_messages::{message_page, purge_messages};
 use crate::operations::rooms::ShowRoom;
 use crate::{AdminContext, Caller, ControlErrorKind, Operation, OperationResult};
 

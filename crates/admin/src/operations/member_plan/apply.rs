@@ -3,7 +3,7 @@
 use stentor_entity_core::groups::{GroupEdit, MEMBERS_MAX, MoveStep, move_order};
 
 use super::{GroupMemberPlan, PlannedGroup, PlannedPerson};
-use crate::operations::restrictions::wait_for_restriction;
+use crate::operations::group_restrictions::wait_for_restriction;
 use crate::{AdminContext, OperationResult};
 
 impl GroupMemberPlan {

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use stentor_entity_core::groups::{GroupMemberState, NewGroupMember, StoredGroup, is_turnover};
 use stentor_xmpp::BareJid;
 
+use super::group_membership::existing_group;
 use super::group_names::group_address;
-use super::user_groups::existing_group;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// Somebody in a plan.
@@ -179,4 +179,20 @@ impl GroupMemberPlan {
             }
         }
     }
+}
+
+/// The plan by which an account joins some groups, and leaves others.
+pub(super) async fn plan_for_account(
+    context: &AdminContext,
+    account: &BareJid,
+    joining: &[BareJid],
+    leaving: &[BareJid],
+) -> OperationResult<GroupMemberPlan> {
+    let member = context.administration.group_member(account).await.map_err(ControlError::unavailable)?;
+    let change = member.map(|member| PlannedGroupChange {
+        person: PlannedPerson::Known(member),
+        before: ids(leaving),
+        after: ids(joining),
+    });
+    GroupMemberPlan::new(context, account.domain(), Vec::from_iter(change)).await
 }

@@ -12,8 +12,8 @@ use super::{GroupMemberPlan, PlannedGroupChange};
 use crate::cli::plural;
 use crate::limits::WALK_PAGE_SIZE;
 use crate::operations::consequences::{AffectedPeople, Consequence, ConsequenceKind};
+use crate::operations::group_membership::existing_group;
 use crate::operations::group_names::group_address;
-use crate::operations::user_groups::existing_group;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// The number of people of each cohort, with the names of its groups and of its first people.

@@ -5,7 +5,7 @@ use stentor_xmpp::BareJid;
 
 use super::{GroupMemberPlan, PlannedGroup};
 use crate::operations::consequences::warnings_of;
-use crate::operations::owned_rooms::owners_of;
+use crate::operations::room_owners::owners_of;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// The warning for a group with too many active members for shared contacts. `None` if it is small enough.

@@ -14,9 +14,9 @@ use super::rows::ListedPerson;
 use crate::inputs::{AccountJid, DisableCause, GroupJid};
 use crate::limits::{CONCURRENT_CREATIONS_MAX, CONCURRENT_SHEET_CHANGES_MAX, CONTROL_PAGE_ENTRIES_MAX};
 use crate::operations::enabling::enable_leaver;
-use crate::operations::invitation_list::query_invitations;
 use crate::operations::invitations::{expiry, new_token};
 use crate::operations::invited_groups::stored_groups;
+use crate::operations::invited_people::query_invitations;
 use crate::operations::{account_rows, groups, profiles, users};
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult};
 

@@ -12,10 +12,10 @@ use stentor_entity_core::groups::{GroupMemberState, GroupRecord};
 use stentor_xmpp::BareJid;
 
 use crate::limits::{SHEET_PEOPLE_MAX, TABLE_GROUPS_MAX, WALK_PAGE_SIZE};
+use crate::operations::group_membership::has_chosen_members;
 use crate::operations::group_names::{GroupLookup, group_address};
 use crate::operations::invited_groups::{is_reference_to, keeps_restriction, stored_references};
 use crate::operations::invited_people::open_invitations;
-use crate::operations::user_groups::has_chosen_members;
 use crate::{AdminContext, ControlError, OperationResult};
 
 /// The list of a domain's people.

@@ -12,9 +12,9 @@ use crate::inputs::{accented_username_for, username_for};
 use crate::limits::TABLE_GROUPS_MAX;
 use crate::operations::account_rows::DELETED_ACCOUNT;
 use crate::operations::account_sheet::SheetRow;
+use crate::operations::group_membership::has_chosen_members;
 use crate::operations::group_names::GroupLookup;
 use crate::operations::invitations::invalid_username;
-use crate::operations::user_groups::has_chosen_members;
 use crate::{AdminContext, OperationResult};
 
 /// A row, with the person that it means.

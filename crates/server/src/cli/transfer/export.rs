@@ -13,7 +13,7 @@ use serde_json::json;
 use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
 use stentor_admin::operations::person_export::PersonExport;
-use stentor_admin::operations::{group_list, transfer, user_list, user_trash};
+use stentor_admin::operations::{group_list, transfer, transfer_export, user_list, user_trash};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export, write_personal_export};
 use stentor_transfer::{
     ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,
@@ -188,8 +188,12 @@ impl ExportRun<'_> {
         {
             self.export_owner(&TransferOwner::Group(entry.group))?;
         }
-        let list =
-            |is_nodes| transfer::ListOwners { domain: domain.clone(), is_nodes, after: None, service: None };
+        let list = |is_nodes| transfer_export::ListOwners {
+            domain: domain.clone(),
+            is_nodes,
+            after: None,
+            service: None,
+        };
         self.export_listed(list(false))?;
         self.export_listed(list(true))
     }
@@ -207,7 +211,7 @@ impl ExportRun<'_> {
     }
 
     /// Exports all rooms or nodes that `request` lists, page by page.
-    fn export_listed(&mut self, mut request: transfer::ListOwners) -> Result<(), TransferAbortError> {
+    fn export_listed(&mut self, mut request: transfer_export::ListOwners) -> Result<(), TransferAbortError> {
         while let owners = call_json::<Vec<TransferOwner>>(self.cli_session, &request)?
             && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) = owners.last()
         {
@@ -224,7 +228,7 @@ impl ExportRun<'_> {
     fn export_person(&mut self, person: &BareJid, account: &TransferOwner) -> Result<(), TransferAbortError> {
         let mut export = PersonExport::new(person);
         while let Some(request) = export.next_request() {
-            let request = transfer::Export { begins: self.unaudited_address.take(), ..request };
+            let request = transfer_export::Export { begins: self.unaudited_address.take(), ..request };
             let (owner, page) = export.advance(call(self.cli_session, &request)?).map_err(CliError::from)?;
             self.add_page(&owner, page)?;
         }
@@ -235,7 +239,8 @@ impl ExportRun<'_> {
         let mut next = Some(ExportCursor::default());
         while let Some(cursor) = next {
             let json = json!((owner, cursor)).to_string();
-            let request = transfer::Export { json, begins: self.unaudited_address.take(), person: None };
+            let request =
+                transfer_export::Export { json, begins: self.unaudited_address.take(), person: None };
             let mut page: ExportPage = call_json(self.cli_session, &request)?;
             next = page.next.take();
             self.add_page(owner, page)?;
