@@ -135,7 +135,8 @@ impl<'a> PendingAudit<'a> {
         // Users' actions on their own accounts would push the entries of administrators out of the log. A deletion
         // happens only once for each account.
         let is_own = matches!(caller.identity, CallerIdentity::Owner(_))
-            && ![users::Remove::METADATA.name, user_trash::Trash::METADATA.name].contains(&metadata.name);
+            && ![users::RemoveUser::METADATA.name, user_trash::TrashUsers::METADATA.name]
+                .contains(&metadata.name);
         if metadata.effect == OperationEffect::Reads || is_own || is_local && target.is_continued {
             return Ok(None);
         }
@@ -261,7 +262,7 @@ impl AdminContext {
     /// Records that a user has deleted their own account in an app. The account is gone already.
     pub(crate) async fn audit_self_removal(self, account: BareJid) {
         let target = OperationTarget::account(&account).detail("in an app".to_owned());
-        let metadata = users::Remove::METADATA;
+        let metadata = users::RemoveUser::METADATA;
         match PendingAudit::begin(&self, &metadata, &Caller::owner(&account), target).await {
             Ok(Some(audit)) => audit.finish(Ok(AuditedOutput::default())).await,
             Ok(None) => {}

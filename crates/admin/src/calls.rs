@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 
 use crate::inputs::AccountJid;
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
-use crate::operations::user_trash::Trash;
+use crate::operations::user_trash::TrashUsers;
 use crate::submit::{IdempotentRequest, set_default_idempotency_key};
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult, ad_hoc};
 
@@ -64,7 +64,7 @@ impl AdminContext {
 
     /// Deletes an account at the request of its client. The account itself responds if that succeeds.
     async fn delete_for_client(self, account: BareJid, request: Stanza) {
-        let trash = Trash { accounts: vec![AccountJid(account.clone())], force: false };
+        let trash = TrashUsers { accounts: vec![AccountJid(account.clone())], force: false };
         let Err(error) = self.call(&Caller::owner(&account), trash).await else { return };
         let condition = match error.kind {
             ControlErrorKind::Forbidden => StanzaCondition::NotAllowed,

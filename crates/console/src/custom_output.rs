@@ -91,7 +91,9 @@ async fn add_custom(
             page.add(message_table(request, at(input, &["room"]).as_str(), read(entries)?))
         }
         "contact.list" => {
-            page.set_actions([action("Add a contact", &users::Befriend::METADATA, &[]).map(PageLink::main)]);
+            page.set_actions([
+                action("Add a contact", &users::BefriendUsers::METADATA, &[]).map(PageLink::main)
+            ]);
             let mut table =
                 TableCard::new("", &["Contact", "Presence", "Sections"], "The account has no contacts.");
             for ContactEntry { jid: contact, name, groups, subscription, .. } in read::<Vec<_>>(entries)? {
@@ -101,8 +103,11 @@ async fn add_custom(
                     "from" => "The contact sees the account's presence",
                     _ => "Neither sees the other's presence",
                 };
-                let remove =
-                    action("Remove", &contacts::Remove::METADATA, &[("contact", &exact_address(&contact))]);
+                let remove = action(
+                    "Remove",
+                    &contacts::RemoveContact::METADATA,
+                    &[("contact", &exact_address(&contact))],
+                );
                 let cells = vec![
                     TableCell::text(&contact).with_account(&contact).with_note(name.unwrap_or_default()),
                     TableCell::text(presence),
@@ -114,21 +119,25 @@ async fn add_custom(
         }
         "block.list" => {
             page.set_actions([
-                action("Block an address", &contacts::Block::METADATA, &[]).map(PageLink::main)
+                action("Block an address", &contacts::BlockAddress::METADATA, &[]).map(PageLink::main)
             ]);
             let mut table = TableCard::new("", &["Address"], "The account has blocked nobody.");
             for AddressEntry { jid, .. } in read::<Vec<_>>(entries)? {
                 table.add(
                     vec![TableCell::text(&jid)],
-                    [action("Unblock", &contacts::Unblock::METADATA, &[("address", &exact_address(&jid))])],
+                    [action(
+                        "Unblock",
+                        &contacts::UnblockAddress::METADATA,
+                        &[("address", &exact_address(&jid))],
+                    )],
                 );
             }
             page.add(table);
         }
         "node.list" => {
             page.set_actions([
-                action("Subscribe", &nodes::Subscribe::METADATA, &[]),
-                action("Create a node", &nodes::Create::METADATA, &[]).map(PageLink::main),
+                action("Subscribe", &nodes::SubscribeToNode::METADATA, &[]),
+                action("Create a node", &nodes::CreatePubSubNode::METADATA, &[]).map(PageLink::main),
             ]);
             let mut table =
                 TableCard::new("", &["Node", "Affiliation", "Subscription"], "The account has no nodes.");
@@ -138,14 +147,18 @@ async fn add_custom(
                 };
                 let is_owner = affiliation.as_deref() == Some("owner");
                 let publish = if is_owner {
-                    request.action("Publish", &sending::Publish::METADATA, &[("from", jid), ("node", &node)])
+                    request.action(
+                        "Publish",
+                        &sending::PublishItem::METADATA,
+                        &[("from", jid), ("node", &node)],
+                    )
                 } else {
                     None
                 };
                 let actions = [
                     publish,
-                    action("Unsubscribe", &nodes::Unsubscribe::METADATA, subscription.is_some()),
-                    action("Delete", &nodes::Delete::METADATA, is_owner),
+                    action("Unsubscribe", &nodes::UnsubscribeFromNode::METADATA, subscription.is_some()),
+                    action("Delete", &nodes::DeletePubSubNode::METADATA, is_owner),
                 ];
                 let states = [affiliation, subscription]
                     .map(|state| TableCell::text(capital(&state.unwrap_or_default())));
@@ -223,7 +236,7 @@ pub(crate) fn space(request: &ConsoleRequest, name: &str, space: &SpaceReport) -
     for entry in &space.entries {
         let link = if owner == "Room" { rooms::link(&entry.jid) } else { accounts::link(&entry.jid) };
         let files = if thing == "file" {
-            request.action("Files", &files::List::METADATA, &[("jid", &entry.jid)])
+            request.action("Files", &files::ListFiles::METADATA, &[("jid", &entry.jid)])
         } else {
             None
         };
@@ -252,7 +265,7 @@ fn files(request: &ConsoleRequest, files: &[FileEntry]) -> TableCard {
         let link = format!("{}/upload/{name}/{}", request.public_url(account), encoded.replace('+', "%20"));
         let download = PageLink::new("Download", link);
         let delete =
-            request.action("Delete", &files::Delete::METADATA, &[("file", name), ("account", account)]);
+            request.action("Delete", &files::DeleteFile::METADATA, &[("file", name), ("account", account)]);
         table.add(
             vec![
                 TableCell::text(file_name.unwrap_or("No name on record")),
@@ -311,7 +324,7 @@ pub(crate) fn removal_action(
     }
     request.action(
         label,
-        &history::Retract::METADATA,
+        &history::RetractRoomMessage::METADATA,
         &[("room", room), ("id", &entry.id), (CHOSEN_FIELD, "yes")],
     )
 }

@@ -40,17 +40,18 @@ pub(crate) fn export_url(metadata: &OperationMetadata, values: &[(&str, &str)]) 
 
 /// The data of an account, as XEP-0227.
 pub(crate) async fn account(request: &ConsoleRequest, jid: &str) -> OperationResult<HttpResponse> {
-    request.caller.require_role(&user_export::Export::METADATA)?;
-    let input = user_export::Export { jid: parse_required("jid", jid)? };
+    request.caller.require_role(&user_export::ExportUser::METADATA)?;
+    let input = user_export::ExportUser { jid: parse_required("jid", jid)? };
     let AccountExport { xml, .. } = request.call(&input).await?;
     Ok(download("account.xml", "application/xml").body(xml))
 }
 
 /// The list of a domain's people, to edit in a spreadsheet.
 pub(crate) async fn people_sheet(request: &ConsoleRequest) -> OperationResult<HttpResponse> {
-    request.caller.require_role(&sheet::Export::METADATA)?;
-    let export =
-        request.call(&sheet::Export { host: parse_optional("host", request.parameter("host"))? }).await?;
+    request.caller.require_role(&sheet::ExportSheet::METADATA)?;
+    let export = request
+        .call(&sheet::ExportSheet { host: parse_optional("host", request.parameter("host"))? })
+        .await?;
     Ok(download("people.csv", "text/csv; charset=utf-8").body(export.csv))
 }
 
@@ -67,7 +68,7 @@ pub(crate) async fn csv(
     if entry.metadata.effect != OperationEffect::Reads || !is_list {
         return Err(ControlError::not_found("there is no such list; check the address, or use the menu"));
     }
-    if is_account_list(entry) && !request.may_call(&profiles::List::METADATA) {
+    if is_account_list(entry) && !request.may_call(&profiles::ListProfiles::METADATA) {
         columns.retain(|column| column != NAME_COLUMN);
     }
     let head = BYTE_ORDER_MARK.to_owned() + &csv_lines([columns.clone()])?;
@@ -84,7 +85,7 @@ pub(crate) async fn csv(
 }
 
 fn is_account_list(entry: &OperationEntry) -> bool {
-    entry.metadata.name == user_list::List::METADATA.name
+    entry.metadata.name == user_list::ListUsers::METADATA.name
 }
 
 /// Adds people's names to a page of `user.list`, if the person may see them.

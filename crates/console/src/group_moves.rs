@@ -6,7 +6,7 @@ use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::names::equality_key;
 use stentor_admin::operations::group_list::GroupEntry;
-use stentor_admin::operations::group_moves::MoveAll;
+use stentor_admin::operations::group_moves::MoveAllGroupMembers;
 use stentor_admin::{ControlError, ControlErrorKind, Operation, OperationEntry, OperationResult};
 
 use crate::custom_output;
@@ -153,8 +153,8 @@ impl MovableGroups {
         }
     }
 
-    fn input(&self, values: &FormValues) -> OperationResult<MoveAll> {
-        let mut input = MoveAll {
+    fn input(&self, values: &FormValues) -> OperationResult<MoveAllGroupMembers> {
+        let mut input = MoveAllGroupMembers {
             from: Vec::new(),
             to: Vec::new(),
             force: values.contains("force"),
@@ -180,7 +180,7 @@ fn next_name(name: &str) -> Option<String> {
 }
 
 pub(crate) fn is_form_of(entry: &OperationEntry) -> bool {
-    entry.metadata.name == MoveAll::METADATA.name
+    entry.metadata.name == MoveAllGroupMembers::METADATA.name
 }
 
 /// Shows the form. With the parameter `_suggest`, it is filled in with the next classes.

@@ -98,10 +98,10 @@ async fn show(console_request: &ConsoleRequest, request: &HttpRequest) -> Operat
     if let Some(name) = console_request.path.strip_prefix("/console/export/") {
         return match name {
             _ if !is_own => Err(cross_site_error()),
-            _ if name == user_export::Export::METADATA.name => {
+            _ if name == user_export::ExportUser::METADATA.name => {
                 export::account(console_request, console_request.parameter("jid")).await
             }
-            _ if name == sheet::Export::METADATA.name => export::people_sheet(console_request).await,
+            _ if name == sheet::ExportSheet::METADATA.name => export::people_sheet(console_request).await,
             _ => export::csv(console_request, OperationEntry::find(name)?).await,
         };
     }

@@ -1,6 +1,6 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
-use stentor_admin::operations::group_batches::ChangeMany;
+use stentor_admin::operations::group_batches::ChangeGroups;
 use stentor_admin::operations::group_list::{self, GroupEntry};
 use stentor_admin::operations::user_list;
 use stentor_admin::{FieldKind, InputField, Operation, OperationEntry, OperationResult};
@@ -82,7 +82,7 @@ impl FormContext {
             automatic_groups: Vec::new(),
             has_more_groups: false,
             has_group_menus: GROUP_MENU_OPERATIONS.contains(&entry.metadata.name),
-            changes_groups: entry.metadata.name == ChangeMany::METADATA.name,
+            changes_groups: entry.metadata.name == ChangeGroups::METADATA.name,
             unused_fields: Vec::new(),
             current,
         };
@@ -229,7 +229,7 @@ impl FormContext {
 
 /// The first accounts of a host, or of all hosts if `host` is empty. Also returns whether there are more.
 async fn first_accounts(request: &ConsoleRequest, host: &str) -> OperationResult<(Vec<FieldOption>, bool)> {
-    let input = user_list::List {
+    let input = user_list::ListUsers {
         host: parse_optional("host", host)?,
         prefix: None,
         limit: Some(SUGGESTED_ACCOUNTS_MAX as u16),
@@ -250,7 +250,7 @@ pub(crate) async fn first_group_entries(
     request: &ConsoleRequest,
     host: &str,
 ) -> OperationResult<(Vec<GroupEntry>, bool)> {
-    let input = group_list::List {
+    let input = group_list::ListGroups {
         host: parse_optional("host", host)?,
         prefix: None,
         limit: Some(SUGGESTED_GROUPS_MAX as u16),

@@ -22,7 +22,7 @@ pub(crate) async fn profiles(
     addresses: &[&str],
 ) -> OperationResult<HashMap<String, ProfileEntry>> {
     let mut profiles = HashMap::new();
-    if !request.may_call(&profiles::List::METADATA) {
+    if !request.may_call(&profiles::ListProfiles::METADATA) {
         return Ok(profiles);
     }
     let distinct: BTreeSet<&str> = addresses.iter().copied().collect();
@@ -30,7 +30,7 @@ pub(crate) async fn profiles(
     let visible: Vec<AccountJid> =
         parsed.filter(|account| request.may_see_accounts_of(account.domain())).collect();
     for batch in visible.chunks(CONTROL_PAGE_ENTRIES_MAX) {
-        for profile in request.call(&profiles::List { accounts: batch.to_vec() }).await? {
+        for profile in request.call(&profiles::ListProfiles { accounts: batch.to_vec() }).await? {
             profiles.insert(profile.jid.clone(), profile);
         }
     }

@@ -132,7 +132,7 @@ impl ConsoleRequest {
 
     /// The first page of the domains that the person may see, the first host first.
     pub(crate) async fn domains(&self) -> Vec<String> {
-        let list = self.call(&domains::List { after: None }).await;
+        let list = self.call(&domains::ListDomains { after: None }).await;
         let mut domains: Vec<_> =
             list.into_iter().flat_map(|list| list.entries).map(|entry| entry.domain).collect();
         let first = self.context.first_host();

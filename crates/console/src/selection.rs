@@ -74,10 +74,10 @@ pub(crate) async fn initial_values(
     }
     let accounts = if !values.contains("_all") {
         values.all("_account").lines().map(str::to_owned).collect()
-    } else if entry.metadata.name == user_trash::Restore::METADATA.name {
+    } else if entry.metadata.name == user_trash::RestoreUsers::METADATA.name {
         deleted_accounts(request).await?
     } else {
-        let input = user_selection::Select {
+        let input = user_selection::SelectUsers {
             search: parse_optional("search", values.get("_search"))?,
             group: parse_optional("group", values.get("_group"))?,
             host: parse_optional("host", values.get("_host"))?,
@@ -91,7 +91,7 @@ pub(crate) async fn initial_values(
         .ok_or_else(|| ControlError::bad_request("no account is selected; go back, and tick at least one"))?;
     values.0.extend(request.host_of(first).map(|domain| ("_domain".to_owned(), domain)));
     values.0.push((field.name, accounts.join("\n")));
-    if entry.metadata.name == group_moves::Move::METADATA.name {
+    if entry.metadata.name == group_moves::MoveGroupMembers::METADATA.name {
         values.0.push(("from".to_owned(), request.parameter("_group").to_owned()));
     }
     Ok(values)
@@ -99,7 +99,7 @@ pub(crate) async fn initial_values(
 
 /// All deleted accounts that match the search.
 async fn deleted_accounts(request: &ConsoleRequest) -> OperationResult<Vec<String>> {
-    let mut input = user_trash::Deleted {
+    let mut input = user_trash::ListDeletedUsers {
         search: parse_optional("search", request.parameter("_search"))?,
         host: parse_optional("host", request.parameter("_host"))?,
         limit: None,

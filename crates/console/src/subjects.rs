@@ -45,7 +45,7 @@ pub(crate) async fn add(
     }
     match entry.metadata.name {
         "room.retract" => {
-            let input = history::RoomMessage {
+            let input = history::ShowRoomMessage {
                 room: parse_required("room", values.get("room"))?,
                 id: values.get("id").to_owned(),
             };
@@ -117,7 +117,7 @@ async fn add_accounts(
     if matches!(entry.metadata.name, "user.trash" | "user.remove" | "user.delete-many")
         && !accounts.is_empty()
     {
-        let rooms = request.call(&owned_rooms::OwnedRooms { accounts }).await?.rooms;
+        let rooms = request.call(&owned_rooms::ListOwnedRooms { accounts }).await?.rooms;
         if !rooms.is_empty() {
             page.add(NoticeBox {
                 lead: format!("{} will have no owner:", count(rooms.len() as u64, "room")),
@@ -143,7 +143,7 @@ async fn add_non_leavers(
     if accounts.is_empty() {
         return Ok(());
     }
-    let input = user_selection::Select {
+    let input = user_selection::SelectUsers {
         search: None,
         group: None,
         host: None,
@@ -170,7 +170,7 @@ async fn add_open_reports(
     account: &AccountJid,
 ) -> OperationResult<()> {
     let about = Some(parse_required("about", account.as_str())?);
-    let input = report_list::List { host: None, about, after: None, limit: Some(1) };
+    let input = report_list::ListReports { host: None, about, after: None, limit: Some(1) };
     if let Some(report) = request.call(&input).await?.entries.first() {
         page.add(NoticeBox {
             lead: "This person is reported.".to_owned(),

@@ -112,8 +112,12 @@ impl<'a> ParsedCommand<'a> {
                     continue;
                 };
                 let prefix = Some(format!("{word}@"));
-                let accounts =
-                    cli_session.call(&user_list::List { host: None, prefix, limit: Some(1), after: None })?;
+                let accounts = cli_session.call(&user_list::ListUsers {
+                    host: None,
+                    prefix,
+                    limit: Some(1),
+                    after: None,
+                })?;
                 if let Some(account) = accounts.entries.first() {
                     let message = format!(
                         "{word} is the name of an account: write {} for the account, or \"{word}.\" for a domain",

@@ -59,7 +59,7 @@ pub(super) async fn add(
     row: &SheetRow,
     jid: &BareJid,
 ) -> OperationResult<bool> {
-    let add = users::Add {
+    let add = users::AddUser {
         jid: AccountJid(jid.clone()),
         password: if row.password.is_empty() {
             PasswordInput::default()

@@ -21,7 +21,7 @@ use crate::{
 /// The account can then log in to the console, and use the role in its chat app.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Grant {
+pub struct GrantRole {
     /// The account's address
     pub jid: AccountJid,
     /// The role to grant
@@ -36,7 +36,7 @@ pub struct Grant {
     pub force: bool,
 }
 
-impl Operation for Grant {
+impl Operation for GrantRole {
     const METADATA: OperationMetadata =
         OperationMetadata::new("admin.grant", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -82,7 +82,7 @@ impl Operation for Grant {
 /// List the accounts that have a role
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListAdministrators {
     /// The last address of the previous page
     #[arg(skip)]
     pub after: Option<AccountJid>,
@@ -110,7 +110,7 @@ pub struct AdministratorEntry {
     pub is_disabled: bool,
 }
 
-impl Operation for List {
+impl Operation for ListAdministrators {
     const METADATA: OperationMetadata =
         OperationMetadata::new("admin.list", AdminRole::Administer, OperationEffect::Reads);
     type Output = ResultPage<AdministratorEntry>;
@@ -178,7 +178,7 @@ impl Operation for List {
 /// Revoke an account's role
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Revoke {
+pub struct RevokeRole {
     /// The account's address
     pub jid: AccountJid,
     /// Proceed even if the account is the last administrator of the server
@@ -187,7 +187,7 @@ pub struct Revoke {
     pub force: bool,
 }
 
-impl Operation for Revoke {
+impl Operation for RevokeRole {
     const METADATA: OperationMetadata =
         OperationMetadata::new("admin.revoke", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -211,12 +211,12 @@ impl Operation for Revoke {
 /// Remove an account's second factor for the console, for example after a lost phone
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Reset {
+pub struct ResetSecondFactor {
     /// The account's address
     pub jid: AccountJid,
 }
 
-impl Operation for Reset {
+impl Operation for ResetSecondFactor {
     const METADATA: OperationMetadata =
         OperationMetadata::new("admin.reset", AdminRole::Administer, OperationEffect::Changes).local_only();
     type Output = Done;

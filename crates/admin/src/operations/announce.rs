@@ -24,7 +24,7 @@ use crate::{
 /// interruption.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Announce {
+pub struct SendAnnouncement {
     /// The text of the message
     #[schemars(extend("format" = "textarea"), example = &"The server restarts at 22:00 UTC.")]
     pub text: String,
@@ -106,7 +106,7 @@ pub(super) fn validate_text(what: &str, text: &str) -> OperationResult<String> {
     Ok(text)
 }
 
-impl Operation for Announce {
+impl Operation for SendAnnouncement {
     const METADATA: OperationMetadata =
         OperationMetadata::new("announce", AdminRole::Administer, OperationEffect::Changes).long_running();
     type Output = AnnouncementReport;

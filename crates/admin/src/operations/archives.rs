@@ -19,7 +19,7 @@ use crate::{
 /// Print the messages in an account's archive, oldest first. Each line is a JSON object
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Export {
+pub struct ExportArchive {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -37,7 +37,7 @@ pub struct ArchivePage {
     pub next: Option<u64>,
 }
 
-impl Operation for Export {
+impl Operation for ExportArchive {
     const METADATA: OperationMetadata =
         OperationMetadata::new("archive.export", AdminRole::Administer, OperationEffect::Discloses);
     type Output = ArchivePage;
@@ -76,7 +76,7 @@ impl Operation for Export {
 /// Undelivered messages are kept. The archives of the account's contacts are not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Delete {
+pub struct DeleteArchive {
     /// The account's address
     pub jid: AccountJid,
     /// Delete only messages older than this, such as 2026-01-31 or 2026-01-31T12:00:00Z
@@ -99,14 +99,14 @@ impl DeletedMessageCount {
     }
 }
 
-impl Delete {
+impl DeleteArchive {
     /// A day begins at midnight, UTC.
     fn time(&self) -> Option<String> {
         self.before.clone().map(|time| if time.len() == 10 { time + "T00:00:00Z" } else { time })
     }
 }
 
-impl Operation for Delete {
+impl Operation for DeleteArchive {
     const METADATA: OperationMetadata =
         OperationMetadata::new("archive.delete", AdminRole::Administer, OperationEffect::Destroys)
             .long_running();

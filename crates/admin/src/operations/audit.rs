@@ -22,7 +22,7 @@ const DEFAULT_LIMIT: u32 = 50;
 /// Show who has changed what, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListAuditEntries {
     /// Show only entries for this domain
     #[arg(long)]
     pub domain: Option<DomainInput>,
@@ -60,7 +60,7 @@ pub struct AuditEntry {
     pub event: AuditEvent,
 }
 
-impl List {
+impl ListAuditEntries {
     fn matches(&self, event: &AuditEvent) -> bool {
         let has = |filter: &Option<String>, text: &str| {
             filter.as_ref().is_none_or(|filter| text.to_lowercase().contains(&filter.to_lowercase()))
@@ -74,7 +74,7 @@ impl List {
     }
 }
 
-impl Operation for List {
+impl Operation for ListAuditEntries {
     const METADATA: OperationMetadata =
         OperationMetadata::new("audit", AdminRole::Administer, OperationEffect::Reads);
     type Output = ResultPage<AuditEntry>;
@@ -92,7 +92,7 @@ impl Operation for List {
             let AuditRecord { at, event, .. } = decode("audit log", &row.value)?;
             // A tenant sees neither the entries of an earlier one with the same domain, nor failed attempts to add it.
             let is_failed_addition =
-                event.operation == domains::Add::METADATA.name && event.outcome == AuditOutcome::Failed;
+                event.operation == domains::AddDomain::METADATA.name && event.outcome == AuditOutcome::Failed;
             let is_visible = caller.domain.is_none()
                 || !is_failed_addition && !context.is_domain_removed_since(caller.domain.as_deref(), at);
             (is_visible && self.matches(&event)).then(|| AuditEntry {

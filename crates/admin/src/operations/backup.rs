@@ -22,7 +22,7 @@ const UNSYNCED_BYTES_MAX: usize = 1024 * 1024;
 /// Write a consistent copy of the store to a new file on the server's machine
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Backup {
+pub struct WriteBackup {
     /// The absolute path of the file
     pub path: PathBuf,
 }
@@ -38,7 +38,7 @@ pub struct BackupReport {
     pub bytes: u64,
 }
 
-impl Operation for Backup {
+impl Operation for WriteBackup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backup", AdminRole::Administer, OperationEffect::Discloses)
             .long_running()
@@ -66,9 +66,9 @@ impl Operation for Backup {
 /// closed
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Stream {}
+pub struct StreamBackup {}
 
-impl Operation for Stream {
+impl Operation for StreamBackup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backup.stream", AdminRole::Administer, OperationEffect::Discloses)
             .local_only()

@@ -16,7 +16,7 @@ use crate::{
 /// List the backups that the server keeps
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListBackups {}
 
 /// The backups of a server.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -74,7 +74,7 @@ impl From<BackupFolder> for BackupEntry {
     }
 }
 
-impl Operation for List {
+impl Operation for ListBackups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backups.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = BackupList;
@@ -126,9 +126,9 @@ impl Operation for List {
 /// are more than it keeps. People can go on chatting meanwhile.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Create {}
+pub struct CreateBackup {}
 
-impl Operation for Create {
+impl Operation for CreateBackup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("backups.create", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

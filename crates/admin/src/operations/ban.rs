@@ -34,7 +34,7 @@ use crate::{
 /// interrupted ban can safely be repeated.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Ban {
+pub struct BanAddress {
     /// The spammer's address, on this server or another
     pub jid: AccountJid,
     /// A reason to show in the clients of a local account
@@ -100,7 +100,7 @@ pub struct BanReport {
     pub failed: u64,
 }
 
-impl Operation for Ban {
+impl Operation for BanAddress {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.ban", AdminRole::Moderate, OperationEffect::Destroys).long_running();
     type Output = BanReport;
@@ -196,7 +196,7 @@ impl Operation for Ban {
     }
 }
 
-impl Ban {
+impl BanAddress {
     // The words for its options in the audit log, from which a ban is repeated after a restore.
     pub(crate) const DRY_RUN_DETAIL: &str = "dry run";
     pub(crate) const DESTROY_ROOMS_DETAIL: &str = "destroy rooms";
@@ -222,7 +222,7 @@ impl Ban {
         match context.send_command(jid, EntityCommand::Describe).await {
             Ok(_) if is_dry_run => {}
             Ok(_) => drop(
-                users::Disable {
+                users::DisableUser {
                     jid: jid.clone(),
                     cause: Some(DisableCause::Banned),
                     reason: self.reason.clone(),
@@ -292,7 +292,7 @@ impl Ban {
     ) -> OperationResult<PurgeResult> {
         let all = purge_messages(context, owner, &self.jid, self.since(), self.dry_run).await?;
         if all.is_sole_owner && self.destroy_rooms && !self.dry_run {
-            match (rooms::Destroy { room: RoomJid(owner.jid().clone()), reason: None })
+            match (rooms::DestroyRoom { room: RoomJid(owner.jid().clone()), reason: None })
                 .run(context, caller)
                 .await
             {

@@ -82,7 +82,7 @@ impl AdminContext {
 /// An account that is also suspended, or whose person has left, stays disabled.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unban {
+pub struct UnbanAddress {
     /// The banned address, on this server or another
     pub jid: AccountJid,
     /// The domain, if the address was banned only there
@@ -90,7 +90,7 @@ pub struct Unban {
     pub host: Option<DomainInput>,
 }
 
-impl Operation for Unban {
+impl Operation for UnbanAddress {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.unban", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
@@ -169,7 +169,7 @@ async fn recheck_rooms(context: &AdminContext, jid: &BareJid) -> OperationResult
 /// List the banned addresses of other servers. Banned local accounts are in the list of accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Banned {
+pub struct ListBans {
     /// List only the addresses that are banned on this domain alone
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -187,7 +187,7 @@ pub struct BanEntry {
     pub host: Option<String>,
 }
 
-impl Operation for Banned {
+impl Operation for ListBans {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.banned", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<BanEntry>;

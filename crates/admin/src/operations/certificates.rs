@@ -34,7 +34,7 @@ impl CertificateChangeReport {
 /// The key is encrypted with the secret in tls.secret_file.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Add {
+pub struct AddCertificate {
     /// The domain. A wildcard such as '*.example.org' applies to all stored domains that have no certificate
     /// of their own
     pub domain: String,
@@ -44,7 +44,7 @@ pub struct Add {
     pub key: TextFile,
 }
 
-impl Operation for Add {
+impl Operation for AddCertificate {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.add", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -76,13 +76,13 @@ impl Operation for Add {
 /// List the certificates of all domains, and the state of their orders
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListCertificates {
     /// The last domain of the previous page
     #[arg(skip)]
     pub after: Option<String>,
 }
 
-impl Operation for List {
+impl Operation for ListCertificates {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<CertificateEntry>;
@@ -167,12 +167,12 @@ impl Operation for ShowCertificate {
 /// Order a domain's certificate now, without waiting for its renewal or for the next attempt
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Renew {
+pub struct RenewCertificate {
     /// A domain with acme = true
     pub domain: String,
 }
 
-impl Operation for Renew {
+impl Operation for RenewCertificate {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.renew", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -195,12 +195,12 @@ impl Operation for Renew {
 /// Delete a stored certificate and its key. The domain falls back to its certificate files, if it has any
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveCertificate {
     /// The domain, or a wildcard
     pub domain: String,
 }
 
-impl Operation for Remove {
+impl Operation for RemoveCertificate {
     const METADATA: OperationMetadata =
         OperationMetadata::new("certificate.remove", AdminRole::Administer, OperationEffect::Destroys)
             .long_running()

@@ -22,7 +22,7 @@ use crate::{
 /// List an account's chats, newest first, each with its last message and its unread count
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListUserChats {
     /// The account's address
     pub jid: AccountJid,
     /// List only the chats with unread messages
@@ -98,7 +98,7 @@ fn mention_text(stanza: &str) -> Option<String> {
     mentioning_message(&Stanza::parse(stanza).ok()?)?.child_text("body")
 }
 
-impl Operation for List {
+impl Operation for ListUserChats {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<ChatEntry>;
@@ -132,7 +132,7 @@ impl Operation for List {
 /// The account's unread counts and badges follow. The other party gets no read marker.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Read {
+pub struct MarkChatRead {
     /// The account's address
     pub jid: AccountJid,
     /// The other address, or a room to which the account subscribes
@@ -157,7 +157,7 @@ impl From<ChatStatus> for ChangedChat {
     }
 }
 
-impl Operation for Read {
+impl Operation for MarkChatRead {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.read", AdminRole::Administer, OperationEffect::Changes);
     type Output = ChangedChat;
@@ -189,7 +189,7 @@ impl Operation for Read {
 /// A muted chat causes no push notifications. Its messages still arrive, and count as unread.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Mute {
+pub struct MuteUserChat {
     /// The account's address
     pub jid: AccountJid,
     /// The other address, or a room
@@ -199,7 +199,7 @@ pub struct Mute {
     pub seconds: Option<u64>,
 }
 
-impl Operation for Mute {
+impl Operation for MuteUserChat {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.mute", AdminRole::Administer, OperationEffect::Changes);
     type Output = ChangedChat;
@@ -227,14 +227,14 @@ impl Operation for Mute {
 /// The other party's archive is not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Delete {
+pub struct DeleteChat {
     /// The account's address
     pub jid: AccountJid,
     /// The other address, as `stentor chat list` shows it
     pub with: AnyJid,
 }
 
-impl Operation for Delete {
+impl Operation for DeleteChat {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = DeletedMessageCount;
@@ -257,7 +257,7 @@ impl Operation for Delete {
 /// The other party's archive is not affected.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DeleteMessage {
+pub struct DeleteChatMessage {
     /// The account's address
     pub jid: AccountJid,
     /// The message's id, as `stentor chat messages` shows it or `stentor message send` returns it
@@ -265,7 +265,7 @@ pub struct DeleteMessage {
     pub id: String,
 }
 
-impl Operation for DeleteMessage {
+impl Operation for DeleteChatMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.delete-message", AdminRole::Administer, OperationEffect::Destroys);
     type Output = DeletedMessageCount;

@@ -20,7 +20,7 @@ use crate::{
 /// Show the cluster's state as this server sees it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Status {}
+pub struct ShowClusterStatus {}
 
 /// How one cluster member sees the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -84,7 +84,7 @@ pub enum ClusterMemberLiveness {
     Unknown,
 }
 
-impl Operation for Status {
+impl Operation for ShowClusterStatus {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ClusterReport;
@@ -168,7 +168,7 @@ impl Operation for ListClusterMembers {
     }
 
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<Self::Output> {
-        Ok(Status {}.run(context, caller).await?.members)
+        Ok(ShowClusterStatus {}.run(context, caller).await?.members)
     }
 
     fn format_output(&self, members: &Self::Output) -> Vec<String> {
@@ -177,7 +177,7 @@ impl Operation for ListClusterMembers {
 
     /// Calls `Status` instead, which also says which member has responded.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        let report = cli_session.call(&Status {})?;
+        let report = cli_session.call(&ShowClusterStatus {})?;
         cli_session.output.print(&report.members, |members| members_table(members, report.member))
     }
 }
@@ -212,7 +212,7 @@ fn row(own: Option<u64>, member: &ClusterMemberEntry) -> Vec<String> {
 /// Show which cluster member serves an account or a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Locate {
+pub struct LocateAddress {
     /// The address, such as juliet@example.org
     pub jid: AccountJid,
 }
@@ -231,7 +231,7 @@ pub struct SlotLocation {
     pub epoch: u64,
 }
 
-impl Operation for Locate {
+impl Operation for LocateAddress {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.locate", AdminRole::Read, OperationEffect::Reads).global();
     type Output = SlotLocation;
@@ -260,7 +260,7 @@ impl Operation for Locate {
 /// Show how many slots each cluster member has (with --json, which ones)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Slots {}
+pub struct ListSlots {}
 
 /// The owner of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -281,7 +281,7 @@ impl SlotEntry {
     }
 }
 
-impl Operation for Slots {
+impl Operation for ListSlots {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.slots", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<SlotEntry>;
@@ -318,9 +318,9 @@ impl Operation for Slots {
 /// Move this server's accounts to the other cluster members, stop the server, and wait until it has stopped
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Drain {}
+pub struct DrainClusterMember {}
 
-impl Operation for Drain {
+impl Operation for DrainClusterMember {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.drain", AdminRole::Administer, OperationEffect::Stops).global();
     type Output = Done;

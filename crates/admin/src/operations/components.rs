@@ -17,7 +17,7 @@ use crate::{
 /// List the components, such as bridges, and whether they are connected
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListComponents {}
 
 /// A component of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -32,7 +32,7 @@ pub struct ComponentEntry {
     pub waiting: u64,
 }
 
-impl Operation for List {
+impl Operation for ListComponents {
     const METADATA: OperationMetadata =
         OperationMetadata::new("component.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ResultPage<ComponentEntry>;

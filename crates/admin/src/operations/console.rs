@@ -20,7 +20,7 @@ const MINUTES_MAX: u16 = 24 * 60;
 /// The login lasts for 12 hours. To close it earlier, revoke its token, which is named "console".
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Link {
+pub struct CreateConsoleLink {
     /// The role of the login
     #[arg(long, value_enum, default_value_t = AdminRole::Administer)]
     #[serde(default = "administrator")]
@@ -53,7 +53,7 @@ pub struct ConsoleLink {
     pub id: String,
 }
 
-impl Operation for Link {
+impl Operation for CreateConsoleLink {
     // Only the socket may create a link. Otherwise a caller could keep its rights after its token has ended.
     const METADATA: OperationMetadata =
         OperationMetadata::new("console", AdminRole::Administer, OperationEffect::Changes).local_only();

@@ -17,7 +17,7 @@ use crate::{
 /// List an account's contacts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListContacts {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -41,7 +41,7 @@ pub struct ContactEntry {
     pub is_pending: bool,
 }
 
-impl Operation for List {
+impl Operation for ListContacts {
     const METADATA: OperationMetadata =
         OperationMetadata::new("contact.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<ContactEntry>;
@@ -94,7 +94,7 @@ impl Operation for List {
 /// This does not share presence between them. To share presence, use `stentor user befriend`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Add {
+pub struct AddContact {
     /// The account's address
     pub jid: AccountJid,
     /// The contact's address
@@ -108,7 +108,7 @@ pub struct Add {
     pub groups: Vec<String>,
 }
 
-impl Operation for Add {
+impl Operation for AddContact {
     const METADATA: OperationMetadata =
         OperationMetadata::new("contact.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -139,14 +139,14 @@ impl Operation for Add {
 /// Remove a contact from an account's list. They no longer see each other's presence
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveContact {
     /// The account's address
     pub jid: AccountJid,
     /// The contact's address
     pub contact: AccountOrDomainJid,
 }
 
-impl Operation for Remove {
+impl Operation for RemoveContact {
     const METADATA: OperationMetadata =
         OperationMetadata::new("contact.remove", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -167,7 +167,7 @@ impl Operation for Remove {
 /// List the addresses that an account has blocked
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Blocked {
+pub struct ListBlockedAddresses {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -202,7 +202,7 @@ impl AddressEntry {
     }
 }
 
-impl Operation for Blocked {
+impl Operation for ListBlockedAddresses {
     const METADATA: OperationMetadata =
         OperationMetadata::new("block.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<AddressEntry>;
@@ -233,14 +233,14 @@ impl Operation for Blocked {
 /// Block an address for one account, as the user could in their app
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Block {
+pub struct BlockAddress {
     /// The account's address
     pub jid: AccountJid,
     /// The address or the domain to block
     pub address: AnyJid,
 }
 
-impl Operation for Block {
+impl Operation for BlockAddress {
     const METADATA: OperationMetadata =
         OperationMetadata::new("block.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -261,14 +261,14 @@ impl Operation for Block {
 /// Remove an address from an account's block list
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unblock {
+pub struct UnblockAddress {
     /// The account's address
     pub jid: AccountJid,
     /// The blocked address or domain
     pub address: AnyJid,
 }
 
-impl Operation for Unblock {
+impl Operation for UnblockAddress {
     const METADATA: OperationMetadata =
         OperationMetadata::new("block.remove", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;

@@ -20,7 +20,7 @@ const ID_CHARS: usize = 8;
 /// List the devices that have access to an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListUserDevices {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
 }
@@ -48,7 +48,7 @@ pub struct DeviceEntry {
     pub seen_seconds: u64,
 }
 
-impl Operation for List {
+impl Operation for ListUserDevices {
     const METADATA: OperationMetadata =
         OperationMetadata::new("client.list", AdminRole::Read, OperationEffect::Reads);
     type Output = Vec<DeviceEntry>;
@@ -89,14 +89,14 @@ fn row(device: &DeviceEntry) -> Vec<String> {
 /// Whoever has the device may also know the password. Change the password with `stentor user passwd`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveUserDevice {
     /// The account's address
     pub jid: AccountJid,
     /// The device's id, its first characters, or the id that the device had when it was registered for push
     pub id: String,
 }
 
-impl Operation for Remove {
+impl Operation for RemoveUserDevice {
     const METADATA: OperationMetadata =
         OperationMetadata::new("client.remove", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;

@@ -18,7 +18,7 @@ use crate::{
 /// running server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Check {
+pub struct CheckDns {
     /// A domain that is served, such as example.org
     pub domain: DomainInput,
 }
@@ -43,7 +43,7 @@ pub struct DnsNameReport {
     pub seen: ReachabilityReport,
 }
 
-impl Operation for Check {
+impl Operation for CheckDns {
     const METADATA: OperationMetadata =
         OperationMetadata::new("check.dns", AdminRole::Moderate, OperationEffect::Reads).long_running();
     type Output = Vec<DnsNameReport>;

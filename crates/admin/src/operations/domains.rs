@@ -29,7 +29,7 @@ use crate::{
 /// profile in the configuration.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Add {
+pub struct AddDomain {
     /// The domains, such as example.org
     #[arg(value_name = "DOMAIN", required = true)]
     #[schemars(length(min = 1, max = DOMAINS_PER_CHANGE_MAX))]
@@ -56,7 +56,7 @@ pub struct DomainCreationReport {
     pub warnings: Vec<String>,
 }
 
-impl Operation for Add {
+impl Operation for AddDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.add", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -154,7 +154,7 @@ impl Operation for Add {
 /// List the domains
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListDomains {
     /// The last domain of the previous page. The first page begins with the hosts from the configuration file
     #[arg(skip)]
     pub after: Option<String>,
@@ -175,7 +175,7 @@ pub struct DomainEntry {
     pub tenant: Option<String>,
 }
 
-impl Operation for List {
+impl Operation for ListDomains {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<DomainEntry>;
@@ -218,19 +218,19 @@ impl Operation for List {
     }
 }
 
-fn advance(list: &mut List, last: &DomainEntry) {
+fn advance(list: &mut ListDomains, last: &DomainEntry) {
     list.after = Some(last.domain.clone());
 }
 
 /// All domains of the server.
 pub(crate) fn all(cli_session: &mut CliSession) -> Result<Vec<DomainEntry>, CliError> {
-    cli_session.fetch_all_pages(&mut List { after: None }, advance)
+    cli_session.fetch_all_pages(&mut ListDomains { after: None }, advance)
 }
 
 /// Close a domain: disconnect its users, and refuse logins and messages to it. Its data is kept
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Close {
+pub struct CloseDomain {
     /// The domain
     pub domain: DomainInput,
     /// Proceed even if the domain has the last administrator of the server
@@ -239,7 +239,7 @@ pub struct Close {
     pub force: bool,
 }
 
-impl Operation for Close {
+impl Operation for CloseDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.close", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -296,7 +296,7 @@ impl Operation for ReopenDomain {
 /// get an error. The removal runs in the background, and continues after a restart.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveDomain {
     /// The domain
     pub domain: DomainInput,
     /// Wait until the data is erased
@@ -309,7 +309,7 @@ pub struct Remove {
     pub force: bool,
 }
 
-impl Operation for Remove {
+impl Operation for RemoveDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("domain.remove", AdminRole::Administer, OperationEffect::Destroys)
             .long_running()

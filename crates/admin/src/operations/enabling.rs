@@ -22,12 +22,12 @@ use crate::{
 /// A ban stays until `stentor user unban` lifts it.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Enable {
+pub struct EnableUser {
     /// The account's address
     pub jid: AccountJid,
 }
 
-impl Operation for Enable {
+impl Operation for EnableUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.enable", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
@@ -72,7 +72,7 @@ impl Operation for Enable {
 /// Accounts that are also suspended, banned or disabled by their login provider stay so, and are reported as skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct EnableMany {
+pub struct EnableUsers {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
@@ -88,7 +88,7 @@ pub struct EnableMany {
     pub stop_on_warning: bool,
 }
 
-impl Operation for EnableMany {
+impl Operation for EnableUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.enable-many", AdminRole::Moderate, OperationEffect::Changes)
             .long_running()

@@ -122,7 +122,7 @@ impl From<UploadedFile> for FileEntry {
 /// List the files that an account has uploaded
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListFiles {
     /// The account's address
     pub jid: AccountJid,
     /// The last name of the previous page
@@ -130,7 +130,7 @@ pub struct List {
     pub after: Option<UploadName>,
 }
 
-impl Operation for List {
+impl Operation for ListFiles {
     const METADATA: OperationMetadata =
         OperationMetadata::new("file.list", AdminRole::Administer, OperationEffect::Discloses);
     type Output = ResultPage<FileEntry>;
@@ -175,7 +175,7 @@ impl Operation for List {
 /// Delete one uploaded file, and show who uploaded it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Delete {
+pub struct DeleteFile {
     /// The file's URL, or its 32-character id
     #[arg(allow_hyphen_values = true)]
     pub file: UploadName,
@@ -184,7 +184,7 @@ pub struct Delete {
     pub account: Option<AccountJid>,
 }
 
-impl Operation for Delete {
+impl Operation for DeleteFile {
     const METADATA: OperationMetadata =
         OperationMetadata::new("file.delete", AdminRole::Moderate, OperationEffect::Destroys).long_running();
     type Output = FileEntry;

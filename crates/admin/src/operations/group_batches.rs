@@ -6,7 +6,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::groups::Change;
+use super::groups::ChangeGroup;
 use crate::audit::list_addresses;
 use crate::cli::plural;
 use crate::groups::source_conflict_error;
@@ -21,7 +21,7 @@ use crate::{
 /// Each of them gets a room, is restricted, or both. Their other settings stay as they are.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ChangeMany {
+pub struct ChangeGroups {
     /// The groups to change
     #[arg(required = true)]
     pub groups: Vec<GroupJid>,
@@ -35,7 +35,7 @@ pub struct ChangeMany {
     pub restricted: bool,
 }
 
-impl ChangeMany {
+impl ChangeGroups {
     fn domains(&self) -> BTreeSet<&str> {
         self.groups.iter().map(|group| group.domain()).collect()
     }
@@ -53,7 +53,7 @@ impl ChangeMany {
     }
 }
 
-impl Operation for ChangeMany {
+impl Operation for ChangeGroups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.change-many", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -84,8 +84,11 @@ impl Operation for ChangeMany {
             self.check(context, group).await?;
         }
         for (index, group) in self.groups.iter().enumerate() {
-            let change =
-                Change { room: self.room, restricted: self.restricted, ..Change::nothing(group.clone()) };
+            let change = ChangeGroup {
+                room: self.room,
+                restricted: self.restricted,
+                ..ChangeGroup::nothing(group.clone())
+            };
             change.apply(context).await.map_err(|error| {
                 let message = format!("{group} and the groups after it were not changed: {error}");
                 ControlError { message, ..error }

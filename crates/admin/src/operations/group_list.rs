@@ -21,7 +21,7 @@ use crate::{
 /// List the groups of a domain
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListGroups {
     /// The domain [default: the caller's domain, otherwise the first domain]
     #[arg(long, help = "The domain [default: the first domain]")]
     pub host: Option<DomainInput>,
@@ -109,7 +109,7 @@ fn format_page(page: &ResultPage<GroupEntry>) -> Vec<String> {
     table(&["GROUP", "NAME", "MEMBERS", "ROOM", "KEPT BY"], &page.entries.iter().map(row).collect::<Vec<_>>())
 }
 
-impl Operation for List {
+impl Operation for ListGroups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<GroupEntry>;
@@ -139,7 +139,7 @@ impl Operation for List {
 /// Find groups by any part of their name or id
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Search {
+pub struct SearchGroups {
     /// The text to look for, such as 5a
     pub text: String,
     /// The domain [default: the first domain]
@@ -147,7 +147,7 @@ pub struct Search {
     pub host: Option<DomainInput>,
 }
 
-impl Operation for Search {
+impl Operation for SearchGroups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.search", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<GroupEntry>;

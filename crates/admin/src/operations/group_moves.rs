@@ -33,7 +33,7 @@ static MOVE_LOCK: Mutex<()> = Mutex::const_new(());
 /// Move accounts to another group
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Move {
+pub struct MoveGroupMembers {
     /// The group that they leave
     pub from: GroupJid,
     /// The group that they join
@@ -47,7 +47,7 @@ pub struct Move {
     pub stop_on_warning: bool,
 }
 
-impl Operation for Move {
+impl Operation for MoveGroupMembers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.move", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -115,7 +115,7 @@ impl Operation for Move {
 /// new room, people cannot read the earlier messages.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct MoveAll {
+pub struct MoveAllGroupMembers {
     /// The groups whose members move
     #[arg(long, required = true, value_name = "GROUP")]
     pub from: Vec<GroupJid>,
@@ -144,7 +144,7 @@ struct MoveProgress {
     done: usize,
 }
 
-impl MoveAll {
+impl MoveAllGroupMembers {
     /// The moves, in an order in which each group is emptied before it is filled.
     fn ordered_moves(&self) -> OperationResult<Vec<(&BareJid, &BareJid)>> {
         if self.from.is_empty() || self.from.len() != self.to.len() {
@@ -207,7 +207,7 @@ impl MoveAll {
     }
 }
 
-impl Operation for MoveAll {
+impl Operation for MoveAllGroupMembers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.move-all", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

@@ -176,7 +176,7 @@ impl Operation for CreateGroup {
 /// Add accounts to a group
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Add {
+pub struct AddGroupMembers {
     /// The group's id and domain
     pub group: GroupJid,
     /// The accounts, which must exist
@@ -192,7 +192,7 @@ pub struct Add {
     pub stop_on_warning: bool,
 }
 
-impl Operation for Add {
+impl Operation for AddGroupMembers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.add", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -234,7 +234,7 @@ impl Operation for Add {
 /// Remove accounts from a group
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveGroupMembers {
     /// The group's id and domain
     pub group: GroupJid,
     /// The accounts, which must be members
@@ -246,7 +246,7 @@ pub struct Remove {
     pub stop_on_warning: bool,
 }
 
-impl Operation for Remove {
+impl Operation for RemoveGroupMembers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.remove", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = GroupSize;
@@ -285,7 +285,7 @@ impl Operation for Remove {
 /// Change a group: its name, its room, whom its members reach, or whether it contains everybody
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Change {
+pub struct ChangeGroup {
     /// The group's id and domain
     pub group: GroupJid,
     /// The group's display name
@@ -322,7 +322,7 @@ fn switch(is_on: bool, is_off: bool) -> Option<bool> {
     (is_on || is_off).then_some(is_on)
 }
 
-impl Change {
+impl ChangeGroup {
     /// An input that changes nothing in this group.
     pub(super) fn nothing(group: GroupJid) -> Self {
         Self {
@@ -364,7 +364,7 @@ impl Change {
     }
 }
 
-impl Operation for Change {
+impl Operation for ChangeGroup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.change", AdminRole::Administer, OperationEffect::Changes)
             .long_running();
@@ -424,7 +424,7 @@ impl Operation for Change {
 /// Delete a group. Its accounts are kept, and so is its room, without members
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Delete {
+pub struct DeleteGroup {
     /// The group's id and domain
     pub group: GroupJid,
     /// Delete the group even if the LDAP directory manages it. The next sync recreates it if it is still in
@@ -438,7 +438,7 @@ pub struct Delete {
     pub stop_on_warning: bool,
 }
 
-impl Operation for Delete {
+impl Operation for DeleteGroup {
     const METADATA: OperationMetadata =
         OperationMetadata::new("group.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;

@@ -27,7 +27,7 @@ use crate::{
 /// Find the messages in an account's archive that contain all these words, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Search {
+pub struct SearchArchive {
     /// The account's address
     pub jid: AccountJid,
     /// The words, in any order and case
@@ -40,7 +40,7 @@ pub struct Search {
     pub after: Option<String>,
 }
 
-impl Operation for Search {
+impl Operation for SearchArchive {
     const METADATA: OperationMetadata =
         OperationMetadata::new("archive.search", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<MessageEntry>;
@@ -67,7 +67,7 @@ impl Operation for Search {
 /// List the messages between an account and one other address, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ChatMessages {
+pub struct ListChatMessages {
     /// The account's address
     pub jid: AccountJid,
     /// The other address, as `stentor chat list` shows it
@@ -84,7 +84,7 @@ pub struct ChatMessages {
     pub after: Option<String>,
 }
 
-impl Operation for ChatMessages {
+impl Operation for ListChatMessages {
     const METADATA: OperationMetadata =
         OperationMetadata::new("chat.messages", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<MessageEntry>;
@@ -125,7 +125,7 @@ impl Operation for ChatMessages {
 /// List or search the messages in a room's archive, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct History {
+pub struct ListRoomMessages {
     /// The room's address
     pub room: RoomJid,
     /// List only the messages that contain all these words
@@ -139,7 +139,7 @@ pub struct History {
     pub after: Option<String>,
 }
 
-impl Operation for History {
+impl Operation for ListRoomMessages {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.history", AdminRole::Moderate, OperationEffect::Discloses);
     type Output = CursorPage<MessageEntry>;
@@ -169,7 +169,7 @@ impl Operation for History {
 /// Remove a message from a room's history, and from the clients that show it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Retract {
+pub struct RetractRoomMessage {
     /// The room's address
     pub room: RoomJid,
     /// The message's id, as `stentor room history` shows it or `stentor message send` returns it
@@ -180,7 +180,7 @@ pub struct Retract {
     pub reason: Option<String>,
 }
 
-impl Operation for Retract {
+impl Operation for RetractRoomMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.retract", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;
@@ -221,12 +221,12 @@ impl Operation for Retract {
 /// The room keeps its settings, members and subject. Apps keep the messages that they have received.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Clear {
+pub struct ClearRoomMessages {
     /// The room's address
     pub room: RoomJid,
 }
 
-impl Operation for Clear {
+impl Operation for ClearRoomMessages {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.clear-history", AdminRole::Moderate, OperationEffect::Destroys)
             .long_running();
@@ -331,7 +331,7 @@ fn lines(page: &CursorPage<MessageEntry>) -> Vec<String> {
 /// Show one message of a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RoomMessage {
+pub struct ShowRoomMessage {
     /// The room's address
     pub room: RoomJid,
     /// The message's id, as `stentor room history` shows it
@@ -339,7 +339,7 @@ pub struct RoomMessage {
     pub id: String,
 }
 
-impl Operation for RoomMessage {
+impl Operation for ShowRoomMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.message", AdminRole::Moderate, OperationEffect::Discloses);
     type Output = MessageEntry;

@@ -24,7 +24,7 @@ use crate::{
 /// The server does not store the links of other invitations.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Links {
+pub struct ListInvitationLinks {
     /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -48,7 +48,7 @@ pub struct InvitationLink {
     pub ends: String,
 }
 
-impl PerHostList for Links {
+impl PerHostList for ListInvitationLinks {
     type Entry = InvitationLink;
 
     fn probe_queries(&self) -> Vec<StoreQuery> {
@@ -84,7 +84,7 @@ impl PerHostList for Links {
     }
 }
 
-impl Operation for Links {
+impl Operation for ListInvitationLinks {
     // Whoever has a link can join its groups, so this needs the role that adds members to a group.
     const METADATA: OperationMetadata =
         OperationMetadata::new("invitation.links", AdminRole::Administer, OperationEffect::Discloses)

@@ -76,7 +76,7 @@ text_input!(InvitationId, "InvitationId", "invitation", "0123456789abcdef01@exam
 /// List the invitations that are neither used nor expired
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListInvitations {
     /// List only the invitations to this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -146,7 +146,7 @@ fn entry(
     }
 }
 
-impl PerHostList for List {
+impl PerHostList for ListInvitations {
     type Entry = InvitationEntry;
 
     fn probe_queries(&self) -> Vec<StoreQuery> {
@@ -187,7 +187,7 @@ impl PerHostList for List {
     }
 }
 
-impl Operation for List {
+impl Operation for ListInvitations {
     const METADATA: OperationMetadata =
         OperationMetadata::new("invitation.list", AdminRole::Read, OperationEffect::Reads).long_running();
     type Output = CursorPage<InvitationEntry>;
@@ -211,7 +211,7 @@ impl Operation for List {
                 .entries
                 .extend(only_contact.into_iter().map(|invited| entry(&account, invited, Vec::new())));
         }
-        if !caller.may_call(&profiles::List::METADATA) {
+        if !caller.may_call(&profiles::ListProfiles::METADATA) {
             for invitation in &mut cursor_page.entries {
                 invitation.full_name = None;
             }
@@ -297,7 +297,7 @@ pub(super) async fn revoke_all(
 /// Delete an invitation, or all invitations issued on behalf of an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Revoke {
+pub struct RevokeInvitation {
     /// The invitation's id, or its link
     #[arg(required_unless_present = "contact", conflicts_with = "contact")]
     pub id: Option<InvitationId>,
@@ -314,7 +314,7 @@ pub struct RevokedInvitationCount {
     pub revoked: u64,
 }
 
-impl Operation for Revoke {
+impl Operation for RevokeInvitation {
     const METADATA: OperationMetadata =
         OperationMetadata::new("invitation.revoke", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = RevokedInvitationCount;

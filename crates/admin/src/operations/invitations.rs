@@ -31,7 +31,7 @@ pub const DAYS_MAX: u16 = 365;
 /// Create an invitation: a link and a QR code with which somebody can register an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Invite {
+pub struct InvitePerson {
     /// The inviting account, which becomes the invitee's first contact [default: none]
     pub contact: Option<AccountJid>,
     /// The domain of the new account [default: the domain of the inviting account or the group, otherwise the
@@ -77,7 +77,7 @@ pub struct InvitationDetails {
     pub days: u16,
 }
 
-impl Operation for Invite {
+impl Operation for InvitePerson {
     const METADATA: OperationMetadata =
         OperationMetadata::new("invite", AdminRole::Moderate, OperationEffect::Changes);
     type Output = InvitationDetails;
@@ -136,7 +136,7 @@ impl Operation for Invite {
         let mut renewed = listed_person(context, &host, name.as_deref()).await?;
         if self.renew {
             // Whoever has the link can join its groups.
-            caller.require_role(&super::groups::Add::METADATA)?;
+            caller.require_role(&super::groups::AddGroupMembers::METADATA)?;
             let earlier = renewed.as_ref().ok_or_else(|| {
                 ControlError::not_found(format!(
                     "no spreadsheet has invited {}@{host}, so there is nothing to renew; create a new invitation",
@@ -258,7 +258,7 @@ struct InvitationHost {
     refuses_lookalikes: bool,
 }
 
-impl Invite {
+impl InvitePerson {
     /// Returns the group ids as an invitation stores them, separated by spaces. `None` if there are no groups.
     async fn group_ids(
         &self,
@@ -270,7 +270,7 @@ impl Invite {
         if self.groups.is_empty() {
             return Ok(None);
         }
-        caller.require_role(&super::groups::Add::METADATA)?;
+        caller.require_role(&super::groups::AddGroupMembers::METADATA)?;
         if self.groups.len() > INVITATION_GROUPS_MAX {
             return Err(ControlError::refused(format!(
                 "an invitation can have at most {INVITATION_GROUPS_MAX} groups"

@@ -25,7 +25,7 @@ const DISPLAYED_MAX: usize = 20;
 /// accounts, but never deletes an account.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Synchronise {
+pub struct SyncLdap {
     /// The domain, such as example.org
     pub domain: DomainInput,
     /// Only show what would change
@@ -44,7 +44,7 @@ pub struct Synchronise {
     pub relink: bool,
 }
 
-impl Operation for Synchronise {
+impl Operation for SyncLdap {
     const METADATA: OperationMetadata =
         OperationMetadata::new("ldap.sync", AdminRole::Administer, OperationEffect::Changes).long_running();
     type Output = LdapSyncReport;
@@ -84,12 +84,12 @@ impl Operation for Synchronise {
 /// Show the result of a domain's last LDAP sync
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Status {
+pub struct ShowLdapStatus {
     /// The domain, such as example.org
     pub domain: DomainInput,
 }
 
-impl Operation for Status {
+impl Operation for ShowLdapStatus {
     const METADATA: OperationMetadata =
         OperationMetadata::new("ldap.status", AdminRole::Read, OperationEffect::Reads);
     type Output = LdapSyncReport;
@@ -118,12 +118,12 @@ impl Operation for Status {
 /// again.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Relink {
+pub struct RelinkLdapAccount {
     /// The account's address
     pub jid: AccountJid,
 }
 
-impl Operation for Relink {
+impl Operation for RelinkLdapAccount {
     const METADATA: OperationMetadata =
         OperationMetadata::new("ldap.relink", AdminRole::Administer, OperationEffect::Changes).long_running();
     type Output = Done;

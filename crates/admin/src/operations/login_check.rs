@@ -27,7 +27,7 @@ use crate::{
 /// still checked.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Check {
+pub struct CheckLogin {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
     /// The account's password or token
@@ -47,7 +47,7 @@ pub struct LoginReport {
     pub is_outage: bool,
 }
 
-impl Operation for Check {
+impl Operation for CheckLogin {
     // The result reveals whether a password is correct, so the call is audited. A provider may take two minutes.
     const METADATA: OperationMetadata =
         OperationMetadata::new("check.login", AdminRole::Administer, OperationEffect::Discloses)

@@ -23,7 +23,7 @@ use crate::{
 /// List the rooms of this server in which an account is a member, an admin, an owner or a subscriber
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Rooms {
+pub struct ListUserRooms {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -31,7 +31,7 @@ pub struct Rooms {
     pub after: Option<String>,
 }
 
-impl Operation for Rooms {
+impl Operation for ListUserRooms {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.rooms", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<AddressEntry>;
@@ -95,7 +95,7 @@ async fn is_member(context: &AdminContext, room: &str, account: &BareJid) -> Ope
 /// List the groups of an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Groups {
+pub struct ListUserGroups {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -103,7 +103,7 @@ pub struct Groups {
     pub after: Option<String>,
 }
 
-impl Operation for Groups {
+impl Operation for ListUserGroups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.groups", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<AddressEntry>;

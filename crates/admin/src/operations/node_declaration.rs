@@ -30,7 +30,7 @@ use crate::{
 /// and no others. A new node is private, and its notifications wait for subscribers who are offline. It needs no owner.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Set {
+pub struct SetNode {
     /// The node's name
     pub node: String,
     /// An option, such as item_expire=60. `stentor node show` lists the names
@@ -124,7 +124,7 @@ impl AccountState {
     }
 }
 
-impl Set {
+impl SetNode {
     fn policy(&self) -> UserCreatedPolicy {
         match self.if_user_created {
             Some(UserNodeAction::Keep) => UserCreatedPolicy::Keep,
@@ -181,7 +181,7 @@ impl Set {
     }
 }
 
-impl Operation for Set {
+impl Operation for SetNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.set", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = DeclaredNode;

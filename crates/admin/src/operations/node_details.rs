@@ -142,7 +142,7 @@ impl Operation for ShowNode {
 /// List a node's items, the newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Items {
+pub struct ReadNodeItems {
     /// The node's name
     pub node: String,
     /// The domain, or one of its PubSub services [default: the first domain]
@@ -169,7 +169,7 @@ pub struct NodeItem {
     pub xml: String,
 }
 
-impl Operation for Items {
+impl Operation for ReadNodeItems {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.items", AdminRole::Administer, OperationEffect::Discloses);
     type Output = CursorPage<NodeItem>;

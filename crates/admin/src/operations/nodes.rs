@@ -30,7 +30,7 @@ use crate::{
 /// Create a node. The account becomes its owner
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Create {
+pub struct CreatePubSubNode {
     /// The owner's address
     pub jid: AccountJid,
     /// The node's name
@@ -41,7 +41,7 @@ pub struct Create {
     pub options: Vec<SettingAssignment>,
 }
 
-impl Operation for Create {
+impl Operation for CreatePubSubNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.create", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -76,7 +76,7 @@ impl Operation for Create {
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[command(allow_missing_positional = true)]
 #[serde(deny_unknown_fields)]
-pub struct Delete {
+pub struct DeletePubSubNode {
     /// The owner's address. Without it, the node is deleted whoever owns it
     #[serde(default, deserialize_with = "deserialize_owner", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "AccountJid")]
@@ -94,7 +94,7 @@ fn deserialize_owner<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Optio
     AccountJid::deserialize(deserializer).map(Some)
 }
 
-impl Operation for Delete {
+impl Operation for DeletePubSubNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.delete", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;
@@ -132,7 +132,7 @@ impl Operation for Delete {
 /// List the nodes that an account owns, belongs to, or is subscribed to
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListNodes {
     /// The account's address
     pub jid: AccountJid,
     /// The `next` value of the previous page
@@ -151,7 +151,7 @@ pub struct NodeEntry {
     pub subscription: Option<String>,
 }
 
-impl List {
+impl ListNodes {
     /// Requests the account's `affiliations` or `subscriptions` after the cursor. It follows the service's pages
     /// (XEP-0059) to their end, or until they have more nodes than one page of this operation.
     async fn fetch_relations(
@@ -181,7 +181,7 @@ impl List {
     }
 }
 
-impl Operation for List {
+impl Operation for ListNodes {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.list", AdminRole::Administer, OperationEffect::Reads);
     type Output = CursorPage<NodeEntry>;
@@ -225,7 +225,7 @@ impl Operation for List {
 /// Subscribe an account to a node
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Subscribe {
+pub struct SubscribeToNode {
     /// The subscriber's address
     pub jid: AccountJid,
     /// The node's name
@@ -240,7 +240,7 @@ pub struct SubscriptionResult {
     pub is_pending: bool,
 }
 
-impl Operation for Subscribe {
+impl Operation for SubscribeToNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.subscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = SubscriptionResult;
@@ -272,14 +272,14 @@ impl Operation for Subscribe {
 /// Unsubscribe an account from a node
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unsubscribe {
+pub struct UnsubscribeFromNode {
     /// The subscriber's address
     pub jid: AccountJid,
     /// The node's name
     pub node: String,
 }
 
-impl Operation for Unsubscribe {
+impl Operation for UnsubscribeFromNode {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.unsubscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;

@@ -15,7 +15,7 @@ use crate::{
 /// List the rooms that have no other owner than these accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OwnedRooms {
+pub struct ListOwnedRooms {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
@@ -28,7 +28,7 @@ pub struct OwnedRoomList {
     pub rooms: Vec<String>,
 }
 
-impl Operation for OwnedRooms {
+impl Operation for ListOwnedRooms {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.owned-rooms", AdminRole::Moderate, OperationEffect::Reads)
             .long_running()

@@ -22,7 +22,7 @@ const HOURS_MAX: u16 = 30 * 24;
 /// create another link, or when the password changes. The old password stays valid until the link is used.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Reset {
+pub struct ResetPassword {
     /// The account's address
     pub jid: AccountJid,
     /// Hours until the link expires
@@ -45,7 +45,7 @@ pub struct ResetLink {
     pub hours: u16,
 }
 
-impl Operation for Reset {
+impl Operation for ResetPassword {
     // The caller could use the link itself. So this needs the same role as a change of the password.
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.reset", AdminRole::Administer, OperationEffect::Changes);

@@ -32,9 +32,13 @@ impl PersonExport {
     }
 
     /// The request for the next page. `None` at the end.
-    pub fn next_request(&self) -> Option<transfer_export::Export> {
+    pub fn next_request(&self) -> Option<transfer_export::ReadExportPage> {
         let json = json!(self.remaining.last()?).to_string();
-        Some(transfer_export::Export { json, begins: None, person: Some(AccountJid(self.person.clone())) })
+        Some(transfer_export::ReadExportPage {
+            json,
+            begins: None,
+            person: Some(AccountJid(self.person.clone())),
+        })
     }
 
     /// Takes the output of [`Self::next_request`]. Returns the page, after the account, room or node that it is from.

@@ -12,7 +12,7 @@ use crate::{
 /// Show the active settings, without secrets
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Settings {
+pub struct ListSettings {
     /// Include settings that have their default value
     #[arg(long)]
     #[serde(default)]
@@ -30,7 +30,7 @@ pub struct SettingEntry {
     pub is_waiting: bool,
 }
 
-impl Operation for Settings {
+impl Operation for ListSettings {
     const METADATA: OperationMetadata =
         OperationMetadata::new("settings", AdminRole::Administer, OperationEffect::Reads).global();
     type Output = ResultPage<SettingEntry>;
@@ -63,7 +63,7 @@ impl Operation for Settings {
 /// Show the last warnings and errors of this server's log, newest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Warnings {}
+pub struct ListWarnings {}
 
 /// A line of the log.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -79,7 +79,7 @@ pub struct LogWarning {
     pub details: String,
 }
 
-impl Operation for Warnings {
+impl Operation for ListWarnings {
     const METADATA: OperationMetadata =
         OperationMetadata::new("warnings", AdminRole::Administer, OperationEffect::Reads).global();
     type Output = ResultPage<LogWarning>;

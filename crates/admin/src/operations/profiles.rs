@@ -32,7 +32,7 @@ const IMAGE_SIGNATURES: [(&[u8], &str); 4] = [
 /// Show the names of several accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListProfiles {
     /// Up to 500 accounts. Accounts that do not exist are skipped
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
@@ -49,7 +49,7 @@ pub struct ProfileEntry {
     pub picture_hash: Option<String>,
 }
 
-impl Operation for List {
+impl Operation for ListProfiles {
     const METADATA: OperationMetadata =
         OperationMetadata::new("profile.list", ROLE_FOR_NAMES, OperationEffect::Reads);
     type Output = Vec<ProfileEntry>;
@@ -140,7 +140,7 @@ impl Operation for ShowProfile {
 /// Change an account's name or picture. Its contacts see the change
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Change {
+pub struct ChangeProfile {
     /// The account's address
     pub jid: AccountJid,
     /// The name. Contact lists keep it if the user sets another one. An empty value removes the name
@@ -151,7 +151,7 @@ pub struct Change {
     pub picture: Option<String>,
 }
 
-impl Operation for Change {
+impl Operation for ChangeProfile {
     const METADATA: OperationMetadata =
         OperationMetadata::new("profile.change", AdminRole::Administer, OperationEffect::Changes)
             .large_input();

@@ -21,7 +21,7 @@ use crate::{
 /// Find out why an account's phones get no push notifications
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Check {
+pub struct CheckPush {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
 }
@@ -54,7 +54,7 @@ pub struct PushEntry {
     pub is_dropped: bool,
 }
 
-impl Operation for Check {
+impl Operation for CheckPush {
     const METADATA: OperationMetadata =
         OperationMetadata::new("check.push", AdminRole::Read, OperationEffect::Reads);
     type Output = Vec<PushEntry>;
@@ -74,7 +74,7 @@ impl Operation for Check {
     /// Also tries to reach each push service.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         let clients = cli_session.call(&self)?;
-        let status = cli_session.call(&server::Status {})?;
+        let status = cli_session.call(&server::ShowStatus {})?;
         let hosts = [status.hosts, status.services].concat();
         let why = |push: &PushEntry| {
             registration_problem(push).or_else(|| unreachable(cli_session, &push.service, &hosts))
@@ -171,7 +171,7 @@ fn unreachable(cli_session: &mut CliSession, service: &str, hosts: &[String]) ->
     if hosts.contains(&domain) {
         return None;
     }
-    match cli_session.call(&s2s::Check { domain: DomainInput(domain.clone()) }) {
+    match cli_session.call(&s2s::CheckRemoteDomain { domain: DomainInput(domain.clone()) }) {
         Ok(report) => {
             Some(format!("the server of its push service, {domain}, cannot be reached: {}", report.failure?))
         }

@@ -17,7 +17,7 @@ use crate::{
 /// List the apps that get push notifications from this server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListPushApps {}
 
 /// The apps of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -39,7 +39,7 @@ pub struct PushAppEntry {
     pub failure: Option<String>,
 }
 
-impl Operation for List {
+impl Operation for ListPushApps {
     const METADATA: OperationMetadata =
         OperationMetadata::new("push.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = PushAppList;
@@ -74,7 +74,7 @@ impl Operation for List {
 /// Send a notification to each device of an account, and show the push service's response
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Test {
+pub struct TestPushApp {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
 }
@@ -104,7 +104,7 @@ pub struct PushTestResult {
     pub answer: String,
 }
 
-impl Operation for Test {
+impl Operation for TestPushApp {
     const METADATA: OperationMetadata =
         OperationMetadata::new("push.test", AdminRole::Administer, OperationEffect::Changes);
     type Output = PushTestReport;

@@ -27,7 +27,7 @@ const FORM_TYPE: &str = "http://jabber.org/protocol/pubsub#publish-options";
 /// devices, and removing it there ends its notifications.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Register {
+pub struct RegisterForPush {
     /// The account's address
     pub jid: AccountJid,
     /// The name of a push app in the settings
@@ -63,7 +63,7 @@ const OPTIONS: [&str; 9] = [
     "badge",
 ];
 
-impl Register {
+impl RegisterForPush {
     /// The fields of the form that the app itself would send.
     fn fields(&self, is_web_push: bool) -> OperationResult<Vec<(&str, &str)>> {
         let device_field = if is_web_push { "endpoint" } else { "device_id" };
@@ -98,7 +98,7 @@ impl Register {
     }
 }
 
-impl Operation for Register {
+impl Operation for RegisterForPush {
     const METADATA: OperationMetadata =
         OperationMetadata::new("push.register", AdminRole::Administer, OperationEffect::Changes);
     type Output = DeviceEntry;

@@ -56,7 +56,7 @@ text_input!(ReportId, "ReportId", "report", "fe6412345678abcdef01@example.org");
 /// List users' reports of spam and abuse, newest first within each domain
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListReports {
     /// List only the reports by users of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -146,7 +146,7 @@ async fn page(
     Ok((found, if is_full { last } else { None }))
 }
 
-impl PerHostList for List {
+impl PerHostList for ListReports {
     type Entry = ReportEntry;
 
     fn probe_queries(&self) -> Vec<StoreQuery> {
@@ -166,7 +166,7 @@ impl PerHostList for List {
     }
 }
 
-impl Operation for List {
+impl Operation for ListReports {
     const METADATA: OperationMetadata =
         OperationMetadata::new("report.list", AdminRole::Moderate, OperationEffect::Reads).long_running();
     type Output = CursorPage<ReportEntry>;
@@ -212,7 +212,7 @@ pub(crate) const HEALTH: HealthCheck<AdminContext> =
     HealthCheck { scope: HealthScope::Store, run: |context| Box::pin(alerts(context)) };
 
 async fn alerts(context: &AdminContext) -> OperationResult<Vec<HealthAlert>> {
-    let list = List { host: None, about: None, after: None, limit: Some(REPORTS_PAGE_SIZE) };
+    let list = ListReports { host: None, about: None, after: None, limit: Some(REPORTS_PAGE_SIZE) };
     let page = list.run(context, &Caller::operator()).await?;
     let text = match (page.entries.len(), page.has_more) {
         (0, _) => return Ok(Vec::new()),

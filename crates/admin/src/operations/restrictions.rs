@@ -28,13 +28,13 @@ use crate::{
 /// restricted group is skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unrestrict {
+pub struct UnrestrictUsers {
     /// The accounts, also of people who are only invited
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
 }
 
-impl Operation for Unrestrict {
+impl Operation for UnrestrictUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.unrestrict", AdminRole::Administer, OperationEffect::Changes)
             .waits_for(FormatChange::KeptRestrictions)

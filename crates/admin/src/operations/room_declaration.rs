@@ -35,7 +35,7 @@ use crate::{
 /// its members get its messages without joining. A member without a nickname gets the name in their profile.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
-pub struct Set {
+pub struct SetRoom {
     /// The room's address
     pub room: RoomJid,
     /// A setting, such as roomname=Order 17. `stentor room show` lists the names
@@ -110,7 +110,7 @@ pub struct DeclaredRoom {
     pub warnings: Vec<String>,
 }
 
-impl Set {
+impl SetRoom {
     /// Below format level 8, no room knows its creator.
     fn policy(&self, level: FormatLevel) -> UserCreatedPolicy {
         match self.if_user_created {
@@ -140,7 +140,7 @@ impl Set {
     }
 }
 
-impl Operation for Set {
+impl Operation for SetRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.set", AdminRole::Administer, OperationEffect::Changes).large_input();
     type Output = DeclaredRoom;

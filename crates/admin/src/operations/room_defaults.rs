@@ -87,7 +87,7 @@ impl Operation for ShowRoomDefaults {
 /// Change the default settings of new rooms. Existing rooms are not affected
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
-pub struct Set {
+pub struct SetRoomDefaults {
     /// Settings as NAME=VALUE, such as membersonly=1. `stentor room defaults` shows the names
     #[arg(required_unless_present = "reset")]
     #[serde(default)]
@@ -106,7 +106,7 @@ pub struct Set {
     pub values: RoomValues<true>,
 }
 
-impl Operation for Set {
+impl Operation for SetRoomDefaults {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.set-defaults", AdminRole::Administer, OperationEffect::Changes);
     type Output = RoomDefaults;

@@ -27,7 +27,7 @@ use crate::{
 /// List all rooms, including hidden rooms
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListRooms {
     /// List only the rooms of this domain
     #[arg(long)]
     #[schemars(
@@ -151,7 +151,7 @@ async fn search_directory(
     Ok((found, has_more))
 }
 
-impl Operation for List {
+impl Operation for ListRooms {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<RoomEntry>;
@@ -198,7 +198,7 @@ impl Operation for List {
 
     /// If no domain is given, requests the rooms of every domain.
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
-        let hosts = match (&self.host, cli_session.call(&server::Status {})?) {
+        let hosts = match (&self.host, cli_session.call(&server::ShowStatus {})?) {
             (Some(host), _) => vec![host.to_string()],
             (None, status) if status.stored_domains == 0 => status.hosts,
             (None, _) => domains::all(cli_session)?.into_iter().map(|entry| entry.domain).collect(),

@@ -130,7 +130,7 @@ impl Operation for ShowRoom {
 /// Create a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Create {
+pub struct CreateChatRoom {
     /// The room's address
     pub room: RoomJid,
     /// The owner's address
@@ -138,7 +138,7 @@ pub struct Create {
     pub owner: AccountJid,
 }
 
-impl Operation for Create {
+impl Operation for CreateChatRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.create", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
@@ -161,7 +161,7 @@ impl Operation for Create {
 /// Delete a room and its history
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Destroy {
+pub struct DestroyRoom {
     /// The room's address
     pub room: RoomJid,
     /// A reason to show to the room's occupants
@@ -169,7 +169,7 @@ pub struct Destroy {
     pub reason: Option<String>,
 }
 
-impl Operation for Destroy {
+impl Operation for DestroyRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.destroy", AdminRole::Moderate, OperationEffect::Destroys);
     type Output = Done;
@@ -194,7 +194,7 @@ impl Operation for Destroy {
 /// Change a person's affiliation with a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Affiliate {
+pub struct SetRoomAffiliation {
     /// The room's address
     pub room: RoomJid,
     /// The person's address, or a domain for all its users
@@ -205,7 +205,7 @@ pub struct Affiliate {
     pub affiliation: String,
 }
 
-impl Operation for Affiliate {
+impl Operation for SetRoomAffiliation {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.affiliate", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
@@ -248,7 +248,7 @@ impl Operation for Affiliate {
 /// Change a room's settings. `stentor room show` lists the names of the settings
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("additionalProperties" = false))]
-pub struct Config {
+pub struct ConfigureRoom {
     /// The room's address
     pub room: RoomJid,
     /// A setting, such as membersonly=1. Separate multiple values with commas
@@ -262,7 +262,7 @@ pub struct Config {
     pub values: RoomValues,
 }
 
-impl Operation for Config {
+impl Operation for ConfigureRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.config", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;

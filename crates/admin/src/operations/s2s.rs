@@ -25,7 +25,7 @@ use crate::{
 /// List the connections with other servers (in a cluster, those of this cluster member)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListRemoteDomains {}
 
 /// A connection with another server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,7 +46,7 @@ pub struct PeerEntry {
     pub age_seconds: u64,
 }
 
-impl Operation for List {
+impl Operation for ListRemoteDomains {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = Vec<PeerEntry>;
@@ -102,7 +102,7 @@ fn proved_by(by_certificate: bool) -> &'static str {
 /// Try to connect to another server, and show each step's result
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Check {
+pub struct CheckRemoteDomain {
     /// The server's domain, such as example.org
     pub domain: DomainInput,
 }
@@ -134,7 +134,7 @@ pub struct ConnectAttemptEntry {
     pub failure: Option<String>,
 }
 
-impl Operation for Check {
+impl Operation for CheckRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.check", AdminRole::Moderate, OperationEffect::Reads)
             .long_running()
@@ -229,12 +229,12 @@ impl Operation for ShowRemoteDomain {
 /// Connect to another domain now, without waiting for the next attempt
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Connect {
+pub struct ConnectToRemoteDomain {
     /// The domain
     pub domain: DomainInput,
 }
 
-impl Operation for Connect {
+impl Operation for ConnectToRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.connect", AdminRole::Moderate, OperationEffect::Changes)
             .long_running()
@@ -272,12 +272,12 @@ impl Operation for Connect {
 /// Close the connections with another domain. If messages are queued, a new connection is opened
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Close {
+pub struct CloseRemoteDomain {
     /// The domain
     pub domain: DomainInput,
 }
 
-impl Operation for Close {
+impl Operation for CloseRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.close", AdminRole::Moderate, OperationEffect::Changes)
             .long_running()

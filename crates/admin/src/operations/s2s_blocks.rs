@@ -35,12 +35,12 @@ impl AdminContext {
 /// Block another server and its subdomains, on all cluster members. Its connections are closed
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Block {
+pub struct BlockRemoteDomain {
     /// The server's domain
     pub domain: DomainInput,
 }
 
-impl Operation for Block {
+impl Operation for BlockRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.block", AdminRole::Moderate, OperationEffect::Changes).global();
     type Output = Done;
@@ -69,12 +69,12 @@ impl Operation for Block {
 /// Unblock another server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unblock {
+pub struct UnblockRemoteDomain {
     /// The server's domain
     pub domain: DomainInput,
 }
 
-impl Operation for Unblock {
+impl Operation for UnblockRemoteDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.unblock", AdminRole::Moderate, OperationEffect::Changes).global();
     type Output = Done;
@@ -121,7 +121,7 @@ fn blocked_parent(context: &AdminContext, domain: &str) -> Option<String> {
 /// List the blocked servers and the block lists
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Blocked {
+pub struct ListBlockedDomains {
     /// Also check whether this address is on a block list
     pub address: Option<AnyJid>,
 }
@@ -156,7 +156,7 @@ pub struct BlockListEntry {
     pub entries: Option<u64>,
 }
 
-impl Operation for Blocked {
+impl Operation for ListBlockedDomains {
     const METADATA: OperationMetadata =
         OperationMetadata::new("s2s.blocked", AdminRole::Read, OperationEffect::Reads).global();
     type Output = FederationBlocks;

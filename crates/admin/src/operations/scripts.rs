@@ -19,7 +19,7 @@ use crate::{
 /// List the scripts, with their calls, refusals and failures on all cluster members since they started
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListScripts {}
 
 /// The scripts of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -83,7 +83,7 @@ impl ScriptEntry {
     }
 }
 
-impl Operation for List {
+impl Operation for ListScripts {
     const METADATA: OperationMetadata =
         OperationMetadata::new("script.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ScriptList;

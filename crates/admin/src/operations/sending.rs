@@ -28,7 +28,7 @@ use crate::{
 /// from a room are sent to the account, and cause the webhook event `message.refused`.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Send {
+pub struct SendMessage {
     /// The sending account
     pub from: AccountJid,
     /// The recipient, who may be on another server, or a room to which the account subscribes
@@ -43,7 +43,7 @@ pub struct Send {
     pub idempotency_key: Option<String>,
 }
 
-impl Operation for Send {
+impl Operation for SendMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("message.send", AdminRole::Administer, OperationEffect::Changes);
     type Output = SubmissionResult;
@@ -111,7 +111,7 @@ impl Operation for Send {
 /// Post a message in a room, without joining it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Post {
+pub struct PostInRoom {
     /// The room's address
     pub room: RoomJid,
     /// The sender's nickname. It must not be in use in the room
@@ -126,7 +126,7 @@ pub struct Post {
     pub idempotency_key: Option<String>,
 }
 
-impl Operation for Post {
+impl Operation for PostInRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.post", AdminRole::Moderate, OperationEffect::Changes);
     type Output = SubmissionResult;
@@ -165,7 +165,7 @@ impl Operation for Post {
 /// publish there.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Publish {
+pub struct PublishItem {
     /// The publishing account
     pub from: AccountJid,
     /// The node's name
@@ -180,7 +180,7 @@ pub struct Publish {
     pub idempotency_key: Option<String>,
 }
 
-impl Operation for Publish {
+impl Operation for PublishItem {
     const METADATA: OperationMetadata =
         OperationMetadata::new("node.publish", AdminRole::Administer, OperationEffect::Changes);
     type Output = SubmissionResult;

@@ -19,7 +19,7 @@ use crate::{
 /// Show the state of the running server
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Status {}
+pub struct ShowStatus {}
 
 /// The state of the server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -78,7 +78,7 @@ impl UploadStatus {
     }
 }
 
-impl Operation for Status {
+impl Operation for ShowStatus {
     const METADATA: OperationMetadata =
         OperationMetadata::new("status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = ServerStatus;
@@ -153,7 +153,7 @@ fn services(config: &Config) -> Vec<String> {
 /// keys, revocation lists and a cluster's gossip keys.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Reload {}
+pub struct ReloadSettings {}
 
 /// The result of a reload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -168,7 +168,7 @@ pub struct ReloadReport {
     pub concerns: Vec<HealthAlert>,
 }
 
-impl Operation for Reload {
+impl Operation for ReloadSettings {
     const METADATA: OperationMetadata =
         OperationMetadata::new("reload", AdminRole::Administer, OperationEffect::Changes).local_only();
     type Output = ReloadReport;
@@ -207,14 +207,14 @@ impl Operation for Reload {
 /// Stop the running server, and wait until it has stopped
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Stop {
+pub struct StopServer {
     /// Do not wait until the clients have disconnected
     #[arg(long)]
     #[serde(default)]
     pub now: bool,
 }
 
-impl Operation for Stop {
+impl Operation for StopServer {
     const METADATA: OperationMetadata =
         OperationMetadata::new("stop", AdminRole::Administer, OperationEffect::Stops)
             .long_running()

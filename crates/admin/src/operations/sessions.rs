@@ -17,7 +17,7 @@ use crate::{
 /// List the sessions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListSessions {
     /// List only the sessions of this account
     #[arg(long, value_name = "JID")]
     pub user: Option<AccountJid>,
@@ -50,7 +50,7 @@ impl SessionEntry {
     }
 }
 
-impl Operation for List {
+impl Operation for ListSessions {
     const METADATA: OperationMetadata =
         OperationMetadata::new("session.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<SessionEntry>;
@@ -131,7 +131,7 @@ pub(super) fn format_sessions(sessions: &[SessionEntry]) -> Vec<String> {
 /// Close one session (juliet@example.org/phone), or all sessions of an account (juliet@example.org)
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Kick {
+pub struct KickSessions {
     /// The session's or the account's address
     pub jid: SessionJid,
     /// A reason to show in the client
@@ -147,7 +147,7 @@ pub struct EndedSessionCount {
     pub ended: u64,
 }
 
-impl Operation for Kick {
+impl Operation for KickSessions {
     const METADATA: OperationMetadata =
         OperationMetadata::new("session.kick", AdminRole::Moderate, OperationEffect::Changes);
     type Output = EndedSessionCount;

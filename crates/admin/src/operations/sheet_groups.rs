@@ -137,7 +137,7 @@ impl SheetGroup {
         let members = self.members.clone();
         match context.group(&self.jid).await {
             Ok(stored) => {
-                let add = groups::Add { group, members, name: None, stop_on_warning: false };
+                let add = groups::AddGroupMembers { group, members, name: None, stop_on_warning: false };
                 let size = add.run(context, caller).await?;
                 Ok(size.members.saturating_sub(stored.head.listed_size()))
             }

@@ -14,7 +14,7 @@ use crate::{
 /// Read the whole store, quarantine damaged blocks, and report what is lost
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Check {
+pub struct CheckStore {
     /// Check only the files of an embedded store, and read no rows
     #[arg(long)]
     #[serde(default)]
@@ -30,7 +30,7 @@ pub struct StoreCheckReport {
     pub damage: Vec<String>,
 }
 
-impl Check {
+impl CheckStore {
     /// Checks an open store. This function blocks.
     pub fn run_on(&self, store: &Store) -> OperationResult<StoreCheckReport> {
         let mut damage = store.repair().map_err(ControlError::unexpected)?;
@@ -40,7 +40,7 @@ impl Check {
     }
 }
 
-impl Operation for Check {
+impl Operation for CheckStore {
     const METADATA: OperationMetadata =
         OperationMetadata::new("store.check", AdminRole::Administer, OperationEffect::Reads)
             .long_running()

@@ -24,7 +24,7 @@ const NODES: [&str; 2] = ["urn:xmpp:mucsub:nodes:messages", "urn:xmpp:mucsub:nod
 /// List the accounts that receive a room's messages without joining it
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListRoomSubscribers {
     /// The room's address
     pub room: RoomJid,
     /// The `next` value of the previous page
@@ -41,7 +41,7 @@ pub struct RoomSubscriberEntry {
     pub nickname: String,
 }
 
-impl Operation for List {
+impl Operation for ListRoomSubscribers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.subscribers", AdminRole::Read, OperationEffect::Reads);
     type Output = CursorPage<RoomSubscriberEntry>;
@@ -79,7 +79,7 @@ impl Operation for List {
 /// password is not required.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Subscribe {
+pub struct SubscribeToRoom {
     /// The room's address
     pub room: RoomJid,
     /// The account's address
@@ -89,7 +89,7 @@ pub struct Subscribe {
     pub nickname: Option<String>,
 }
 
-impl Operation for Subscribe {
+impl Operation for SubscribeToRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.subscribe", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -142,14 +142,14 @@ impl Operation for Subscribe {
 /// Unsubscribe an account from a room
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Unsubscribe {
+pub struct UnsubscribeFromRoom {
     /// The room's address
     pub room: RoomJid,
     /// The account's address
     pub jid: AccountJid,
 }
 
-impl Operation for Unsubscribe {
+impl Operation for UnsubscribeFromRoom {
     const METADATA: OperationMetadata =
         OperationMetadata::new("room.unsubscribe", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;

@@ -16,7 +16,7 @@ use crate::{
 /// Create a token for the HTTP API. It is shown only once
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Create {
+pub struct CreateToken {
     /// A name that identifies the token, such as billing
     #[schemars(length(min = 1, max = TOKEN_NAME_CHARS_MAX))]
     pub name: String,
@@ -54,7 +54,7 @@ pub struct CreatedToken {
     pub expires: Option<String>,
 }
 
-impl Operation for Create {
+impl Operation for CreateToken {
     const METADATA: OperationMetadata =
         OperationMetadata::new("token.create", AdminRole::Administer, OperationEffect::Changes);
     type Output = CreatedToken;
@@ -115,7 +115,7 @@ pub(super) fn limit(
 /// List the tokens
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListTokens {
     /// The last id of the previous page
     #[arg(skip)]
     pub after: Option<String>,
@@ -141,7 +141,7 @@ pub struct TokenEntry {
     pub expires: Option<String>,
 }
 
-impl Operation for List {
+impl Operation for ListTokens {
     const METADATA: OperationMetadata =
         OperationMetadata::new("token.list", AdminRole::Administer, OperationEffect::Reads);
     type Output = ResultPage<TokenEntry>;
@@ -201,12 +201,12 @@ impl Operation for List {
 /// Delete a token. All cluster members refuse it from then on
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Revoke {
+pub struct RevokeToken {
     /// The token's id, which `stentor token list` shows
     pub id: String,
 }
 
-impl Revoke {
+impl RevokeToken {
     /// Returns the token's id. The input may be the whole token, whose secret part must reach neither the audit log
     /// nor an error.
     fn id(&self) -> String {
@@ -219,7 +219,7 @@ impl Revoke {
     }
 }
 
-impl Operation for Revoke {
+impl Operation for RevokeToken {
     const METADATA: OperationMetadata =
         OperationMetadata::new("token.revoke", AdminRole::Administer, OperationEffect::Destroys);
     type Output = Done;

@@ -25,7 +25,7 @@ const DEFAULT_LIMIT: u16 = 20;
 /// repeat the trace.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Trace {
+pub struct TraceMessages {
     /// An account of this server
     pub jid: AccountOrDomainJid,
     /// The other party in the conversation: an account, a room, or an address on another server
@@ -79,7 +79,7 @@ pub struct TracedStep {
     pub reason: Option<String>,
 }
 
-impl Operation for Trace {
+impl Operation for TraceMessages {
     const METADATA: OperationMetadata =
         OperationMetadata::new("trace", AdminRole::Moderate, OperationEffect::Discloses).long_running();
     type Output = TraceReport;
@@ -140,7 +140,7 @@ impl Operation for Trace {
     }
 }
 
-impl Trace {
+impl TraceMessages {
     fn message(&self, message_trace: MessageTrace) -> TracedMessage {
         let (from, to) =
             if message_trace.is_from_first { (&self.jid, &self.other) } else { (&self.other, &self.jid) };

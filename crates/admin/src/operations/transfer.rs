@@ -27,7 +27,7 @@ use crate::{
 /// Show the settings of a domain that limit what can be imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Describe {
+pub struct DescribeImportDomain {
     /// A domain of accounts, rooms or nodes
     pub domain: DomainInput,
 }
@@ -64,7 +64,7 @@ pub struct DomainImportSettings {
     pub file_bytes_max: u64,
 }
 
-impl Operation for Describe {
+impl Operation for DescribeImportDomain {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.domain", AdminRole::Administer, OperationEffect::Reads)
             .local_only()
@@ -124,7 +124,7 @@ impl Operation for Describe {
 /// Store a batch of data of an imported account, room or node
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Import {
+pub struct StoreImportBatch {
     /// The owner and the batch, as JSON
     pub json: String,
     /// The JSON of a batch that replaces the original, without a plaintext password or a renewal
@@ -137,7 +137,7 @@ pub struct Import {
     pub is_continued: bool,
 }
 
-impl Operation for Import {
+impl Operation for StoreImportBatch {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.import", AdminRole::Administer, OperationEffect::Changes)
             .large_input()
@@ -204,14 +204,14 @@ impl Operation for Import {
 /// Record the SASL mechanisms for which imported accounts have no keys, so that their domain does not offer them
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct RecordKeyless {
+pub struct RecordKeylessAccounts {
     /// A domain of accounts
     pub domain: DomainInput,
     /// The names of the mechanisms
     pub mechanisms: Vec<String>,
 }
 
-impl Operation for RecordKeyless {
+impl Operation for RecordKeylessAccounts {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.keyless", AdminRole::Administer, OperationEffect::Changes)
             .waits_for(FormatChange::KeylessMechanisms)
@@ -240,12 +240,12 @@ impl Operation for RecordKeyless {
 /// Show what earlier runs of an import have imported
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct QueryPrevious {
+pub struct QueryPreviousImport {
     /// The query, as JSON
     pub json: String,
 }
 
-impl Operation for QueryPrevious {
+impl Operation for QueryPreviousImport {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.earlier", AdminRole::Administer, OperationEffect::Reads)
             .large_input()
@@ -338,7 +338,7 @@ async fn imported_owners(
 /// List, read or store uploaded files, a part at a time
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct File {
+pub struct TransferFile {
     /// The request, as JSON
     pub json: String,
     /// True if the audit log has this import or export already
@@ -347,7 +347,7 @@ pub struct File {
     pub is_continued: bool,
 }
 
-impl Operation for File {
+impl Operation for TransferFile {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.file", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

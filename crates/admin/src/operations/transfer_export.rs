@@ -22,7 +22,7 @@ use crate::{
 /// List the rooms or the nodes of a host, as owners of an export
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ListOwners {
+pub struct ListExportOwners {
     /// The host
     pub domain: DomainInput,
     /// List the host's nodes instead of its rooms
@@ -37,7 +37,7 @@ pub struct ListOwners {
     pub service: Option<String>,
 }
 
-impl Operation for ListOwners {
+impl Operation for ListExportOwners {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.list", AdminRole::Administer, OperationEffect::Reads)
             .local_only()
@@ -79,7 +79,7 @@ impl Operation for ListOwners {
 /// Read a page of everything that an account, a host, a room or a node has
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Export {
+pub struct ReadExportPage {
     /// The owner and the position at which the page begins, as JSON
     pub json: String,
     /// The account or the domain that the command exports, if the audit log does not have this export yet
@@ -91,7 +91,7 @@ pub struct Export {
     pub person: Option<AccountJid>,
 }
 
-impl Operation for Export {
+impl Operation for ReadExportPage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("transfer.export", AdminRole::Administer, OperationEffect::Discloses)
             .local_only()

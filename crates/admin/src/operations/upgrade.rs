@@ -15,7 +15,7 @@ use crate::{
 /// Show the format level, and which cluster members still run an older version
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Status {}
+pub struct ShowUpgradeStatus {}
 
 /// The progress of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -95,7 +95,7 @@ impl UpgradeReport {
     }
 }
 
-impl Operation for Status {
+impl Operation for ShowUpgradeStatus {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.upgrade.status", AdminRole::Read, OperationEffect::Reads).global();
     type Output = UpgradeReport;
@@ -127,9 +127,9 @@ impl Operation for Status {
 /// new version has run.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Finish {}
+pub struct FinishUpgrade {}
 
-impl Operation for Finish {
+impl Operation for FinishUpgrade {
     const METADATA: OperationMetadata =
         OperationMetadata::new("cluster.upgrade.finish", AdminRole::Administer, OperationEffect::Destroys)
             .global()
@@ -175,7 +175,7 @@ impl Operation for Finish {
 
     fn run_cli(self, cli_session: &mut CliSession) -> Result<(), CliError> {
         // An older server knows nothing of this program's level, and would report success.
-        let status = cli_session.call(&Status {})?;
+        let status = cli_session.call(&ShowUpgradeStatus {})?;
         let installed_level = FormatLevel::NEWEST.number();
         if status.newest_level < installed_level {
             return Err(CliError::new(ControlErrorKind::Conflict, status.advice(installed_level)));

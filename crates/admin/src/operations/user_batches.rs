@@ -19,7 +19,7 @@ use crate::{
 /// They are logged out, and cannot log in until you enable them again. Their data is kept.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DisableMany {
+pub struct DisableUsers {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
@@ -32,7 +32,7 @@ pub struct DisableMany {
     pub reason: Option<String>,
 }
 
-impl Operation for DisableMany {
+impl Operation for DisableUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.disable-many", AdminRole::Moderate, OperationEffect::Changes)
             .long_running()
@@ -56,7 +56,7 @@ impl Operation for DisableMany {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let cause = self.cause.or(Some(DisableCause::Left));
-        let disable = |jid| users::Disable { jid, cause, reason: self.reason.clone(), force: false };
+        let disable = |jid| users::DisableUser { jid, cause, reason: self.reason.clone(), force: false };
         batch.step(|jid| disable(jid).run(context, caller)).await?;
         batch.finish(Vec::new())
     }
@@ -73,13 +73,13 @@ impl Operation for DisableMany {
 /// Delete several accounts with their own chats and contacts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DeleteMany {
+pub struct DeleteUsers {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
 }
 
-impl Operation for DeleteMany {
+impl Operation for DeleteUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.delete-many", AdminRole::Administer, OperationEffect::Destroys)
             .long_running()
@@ -93,7 +93,7 @@ impl Operation for DeleteMany {
     async fn run(self, context: &AdminContext, caller: &Caller) -> OperationResult<AccountBatchReport> {
         let mut batch = AccountBatch::new(caller, self.accounts)?;
         let warnings = room_owners::warnings(context, caller, &batch.accounts).await;
-        batch.step(|jid| users::Remove::account(jid).run(context, caller)).await?;
+        batch.step(|jid| users::RemoveUser::account(jid).run(context, caller)).await?;
         batch.finish(warnings)
     }
 

@@ -4,7 +4,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::user_list::List;
+use super::user_list::ListUsers;
 use crate::cli::plural;
 use crate::inputs::DomainInput;
 use crate::limits::CONTROL_PAGE_ENTRIES_MAX;
@@ -21,7 +21,7 @@ const SECONDS_PER_DAY: u64 = 86_400;
 /// period.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Count {
+pub struct CountUsers {
     /// Count only the accounts of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -47,7 +47,7 @@ pub struct AccountCounts {
     pub disabled_accounts: Vec<String>,
 }
 
-impl Operation for Count {
+impl Operation for CountUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.count", AdminRole::Read, OperationEffect::Reads).long_running();
     type Output = AccountCounts;
@@ -60,7 +60,7 @@ impl Operation for Count {
         let mut account_counts = AccountCounts::default();
         let mut after = None;
         loop {
-            let page = List { host: self.host.clone(), prefix: None, limit: None, after }
+            let page = ListUsers { host: self.host.clone(), prefix: None, limit: None, after }
                 .run(context, caller)
                 .await?;
             for user in &page.entries {

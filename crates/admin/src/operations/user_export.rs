@@ -21,7 +21,7 @@ static EXPORT_PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_EXPORTS_MAX);
 /// Export an account's data with its room messages and PubSub items as XEP-0227, without its credentials, push registrations and uploaded files
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Export {
+pub struct ExportUser {
     /// The account's address
     pub jid: AccountJid,
 }
@@ -36,7 +36,7 @@ pub struct AccountExport {
     pub unreadable: usize,
 }
 
-impl Operation for Export {
+impl Operation for ExportUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.export", AdminRole::Administer, OperationEffect::Discloses)
             .long_running()

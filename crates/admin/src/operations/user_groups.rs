@@ -25,7 +25,7 @@ use crate::{
 /// in those of everybody.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SetGroups {
+pub struct SetUserGroups {
     /// The account's address
     pub jid: AccountJid,
     /// All groups in which the account is to be
@@ -36,7 +36,7 @@ pub struct SetGroups {
     pub stop_on_warning: bool,
 }
 
-impl Operation for SetGroups {
+impl Operation for SetUserGroups {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.set-groups", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;

@@ -35,7 +35,7 @@ const DEVICES_MAX: u32 = 1_000;
 /// List the accounts
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {
+pub struct ListUsers {
     /// List only the accounts of this domain
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -74,7 +74,7 @@ pub struct UserEntry {
     pub seen_seconds: Option<u64>,
 }
 
-impl Operation for List {
+impl Operation for ListUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.list", AdminRole::Read, OperationEffect::Reads);
     type Output = ResultPage<UserEntry>;
@@ -226,7 +226,7 @@ fn user_table(columns: &[&str], users: &[UserEntry], row: fn(&UserEntry) -> Vec<
 /// Case and accents do not matter. The first search builds an index, which can take some minutes on a large server.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Search {
+pub struct SearchUsers {
     /// The text to look for, such as müller
     pub text: String,
     /// Find only the accounts of this domain
@@ -261,7 +261,7 @@ pub struct UserMatches {
     pub invited: Vec<InvitedPerson>,
 }
 
-impl Search {
+impl SearchUsers {
     async fn search_group(
         &self,
         context: &AdminContext,
@@ -281,7 +281,7 @@ impl Search {
     }
 }
 
-impl Operation for Search {
+impl Operation for SearchUsers {
     // It reveals names, so it needs the role of `profile show`.
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.search", AdminRole::Moderate, OperationEffect::Reads);
@@ -342,7 +342,7 @@ impl Operation for Search {
 /// Show one account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ShowAccount {
+pub struct ShowUser {
     /// The account's address
     pub jid: AccountJid,
 }
@@ -418,7 +418,7 @@ impl From<DisabledRecord> for DisabledEntry {
     }
 }
 
-impl Operation for ShowAccount {
+impl Operation for ShowUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.show", AdminRole::Read, OperationEffect::Reads);
     type Output = UserDetails;

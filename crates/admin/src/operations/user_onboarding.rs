@@ -17,7 +17,7 @@ use crate::{
 /// Create an account for a person, with a name and groups
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Onboard {
+pub struct OnboardUser {
     /// The person's name, such as Anna Müller
     pub name: String,
     /// The name to log in with. Without it, Anna Müller gets anna.mueller
@@ -49,7 +49,7 @@ pub struct NewAccount {
     pub warnings: Vec<String>,
 }
 
-impl Onboard {
+impl OnboardUser {
     /// The domain that the input names.
     fn domain(&self) -> Option<&str> {
         self.host.as_deref().map(String::as_str).or(self.groups.first().map(|group| group.domain()))
@@ -91,7 +91,7 @@ async fn unused_address(context: &AdminContext, username: &str, domain: &str) ->
     Ok(jid)
 }
 
-impl Operation for Onboard {
+impl Operation for OnboardUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.onboard", AdminRole::Administer, OperationEffect::Changes);
     type Output = NewAccount;
@@ -111,7 +111,7 @@ impl Operation for Onboard {
         let jid = AccountJid(self.address(context, &domain).await?);
         let groups: Vec<BareJid> = self.groups.into_iter().map(|group| group.0).collect();
         let groups = group_membership::groups_to_join(context, groups, &domain).await?;
-        users::Add { jid: jid.clone(), password: self.password, no_password: false }
+        users::AddUser { jid: jid.clone(), password: self.password, no_password: false }
             .run(context, caller)
             .await?;
         let incomplete = |error: ControlError| {
@@ -119,7 +119,7 @@ impl Operation for Onboard {
             ControlError { message, ..error }
         };
         let name = Some(self.name.trim().to_owned());
-        profiles::Change { jid: jid.clone(), name, picture: None }
+        profiles::ChangeProfile { jid: jid.clone(), name, picture: None }
             .run(context, caller)
             .await
             .map_err(incomplete)?;

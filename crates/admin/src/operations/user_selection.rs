@@ -25,7 +25,7 @@ use crate::{
 /// List the addresses of all accounts that match a search or are in a group
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Select {
+pub struct SelectUsers {
     /// Select only the accounts that have this text in their name or address
     #[arg(long, value_name = "TEXT")]
     pub search: Option<String>,
@@ -61,7 +61,7 @@ pub(super) struct SelectedAccount {
     disabled: Option<DisabledRecord>,
 }
 
-impl Operation for Select {
+impl Operation for SelectUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.select", AdminRole::Moderate, OperationEffect::Reads)
             .long_running()

@@ -37,7 +37,7 @@ const MILLISECONDS_PER_DAY: u64 = 86_400_000;
 /// are erased with their own chats and contacts.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Trash {
+pub struct TrashUsers {
     /// The accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
@@ -47,7 +47,7 @@ pub struct Trash {
     pub force: bool,
 }
 
-impl Operation for Trash {
+impl Operation for TrashUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.trash", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -135,13 +135,13 @@ async fn wait_for_lists(
 /// disabled.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Restore {
+pub struct RestoreUsers {
     /// The deleted accounts
     #[arg(required = true)]
     pub accounts: Vec<AccountJid>,
 }
 
-impl Operation for Restore {
+impl Operation for RestoreUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.restore", AdminRole::Administer, OperationEffect::Changes)
             .long_running()
@@ -207,7 +207,7 @@ async fn restore(
 /// List the deleted accounts that can still be restored, the latest first
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Deleted {
+pub struct ListDeletedUsers {
     /// List only the accounts that have this text in their name or address
     #[arg(long, value_name = "TEXT")]
     pub search: Option<String>,
@@ -243,7 +243,7 @@ impl DeletedAccount {
     }
 }
 
-impl Operation for Deleted {
+impl Operation for ListDeletedUsers {
     // Its search reveals names, so it needs the role of `user search`.
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.deleted", AdminRole::Moderate, OperationEffect::Reads);

@@ -26,7 +26,7 @@ use crate::{
 /// Create an account
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Add {
+pub struct AddUser {
     /// The account's address, such as juliet@example.org
     pub jid: AccountJid,
     /// The account's password. Not used if the domain has a login provider
@@ -39,7 +39,7 @@ pub struct Add {
     pub no_password: bool,
 }
 
-impl Operation for Add {
+impl Operation for AddUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.add", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -103,7 +103,7 @@ pub(super) fn spelling_warning(jid: &BareJid) -> Option<String> {
 /// Change an account's password, and close its sessions
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Passwd {
+pub struct SetPassword {
     /// The account's address
     pub jid: AccountJid,
     /// The new password
@@ -111,7 +111,7 @@ pub struct Passwd {
     pub password: PasswordInput,
 }
 
-impl Operation for Passwd {
+impl Operation for SetPassword {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.passwd", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;
@@ -156,7 +156,7 @@ pub(crate) async fn keys(context: &AdminContext, password: PasswordInput) -> Ope
 /// again.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Disable {
+pub struct DisableUser {
     /// The account's address
     pub jid: AccountJid,
     /// Why: the person has left, is suspended or is banned. Each cause is lifted by itself [default: suspended]
@@ -172,7 +172,7 @@ pub struct Disable {
     pub force: bool,
 }
 
-impl Operation for Disable {
+impl Operation for DisableUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.disable", AdminRole::Moderate, OperationEffect::Changes);
     type Output = Done;
@@ -201,7 +201,7 @@ impl Operation for Disable {
 /// Its messages stay in rooms and in other people's chats, unless you erase those too.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Remove {
+pub struct RemoveUser {
     /// The account's address
     pub jid: AccountJid,
     /// Proceed even if the account is the last administrator of the server
@@ -219,7 +219,7 @@ pub struct Remove {
     pub everywhere: bool,
 }
 
-impl Remove {
+impl RemoveUser {
     // The words for its options in the audit log, from which a deletion is repeated after a restore.
     pub(crate) const EVERYWHERE_DETAIL: &str = "everywhere";
     pub(crate) const ROOM_MESSAGES_DETAIL: &str = "room messages";
@@ -265,7 +265,7 @@ impl Remove {
     }
 }
 
-impl Operation for Remove {
+impl Operation for RemoveUser {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.remove", AdminRole::Administer, OperationEffect::Destroys)
             .long_running();
@@ -348,14 +348,14 @@ impl AdminContext {
 /// Put two accounts on each other's contact lists, so that each sees when the other is online
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Befriend {
+pub struct BefriendUsers {
     /// The address of one account
     pub jid: AccountJid,
     /// The address of the other account
     pub contact: AccountJid,
 }
 
-impl Operation for Befriend {
+impl Operation for BefriendUsers {
     const METADATA: OperationMetadata =
         OperationMetadata::new("user.befriend", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;

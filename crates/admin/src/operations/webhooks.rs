@@ -18,7 +18,7 @@ use crate::{
 /// List the webhooks, with their queued events and their last failure
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct List {}
+pub struct ListWebhooks {}
 
 /// The webhooks of the configuration.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -95,7 +95,7 @@ async fn entry(context: &AdminContext, webhook: &WebhookConfig) -> OperationResu
     })
 }
 
-impl Operation for List {
+impl Operation for ListWebhooks {
     const METADATA: OperationMetadata =
         OperationMetadata::new("webhook.list", AdminRole::Read, OperationEffect::Reads).global();
     type Output = WebhookList;
@@ -141,7 +141,7 @@ impl Operation for List {
 /// Send the event webhook.test to a webhook, ahead of its backlog, and show the response
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Test {
+pub struct TestWebhook {
     /// The webhook's name
     pub name: String,
 }
@@ -156,14 +156,14 @@ pub struct WebhookTestResult {
     pub status: u16,
 }
 
-impl Test {
+impl TestWebhook {
     /// The name, truncated to the maximum length of a webhook's name.
     fn name(&self) -> String {
         self.name.chars().take(64).collect()
     }
 }
 
-impl Operation for Test {
+impl Operation for TestWebhook {
     const METADATA: OperationMetadata =
         OperationMetadata::new("webhook.test", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

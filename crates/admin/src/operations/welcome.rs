@@ -56,7 +56,7 @@ impl Operation for ShowWelcomeMessage {
 /// get it.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Change {
+pub struct ChangeWelcomeMessage {
     /// The text. An empty text turns the welcome message off
     #[serde(default)]
     pub text: String,
@@ -65,7 +65,7 @@ pub struct Change {
     pub host: Option<DomainInput>,
 }
 
-impl Operation for Change {
+impl Operation for ChangeWelcomeMessage {
     const METADATA: OperationMetadata =
         OperationMetadata::new("welcome.change", AdminRole::Administer, OperationEffect::Changes);
     type Output = Done;

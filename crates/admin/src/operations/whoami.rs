@@ -12,7 +12,7 @@ use crate::{
 /// Show your identity on the server, and your rights
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Whoami {}
+pub struct ShowCaller {}
 
 /// The caller.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -26,7 +26,7 @@ pub struct CallerRights {
     pub domain: Option<String>,
 }
 
-impl Operation for Whoami {
+impl Operation for ShowCaller {
     const METADATA: OperationMetadata =
         OperationMetadata::new("whoami", AdminRole::Read, OperationEffect::Reads);
     type Output = CallerRights;

@@ -234,7 +234,7 @@ impl AdminContext {
             ReplayStep::RoomBan { room, person } => {
                 let room = room.parse().map_err(ControlError::bad_request)?;
                 let person = person.parse().map_err(ControlError::bad_request)?;
-                rooms::Affiliate { room, person, affiliation: "outcast".to_owned() }
+                rooms::SetRoomAffiliation { room, person, affiliation: "outcast".to_owned() }
                     .run(self, caller)
                     .await?;
             }
@@ -242,14 +242,14 @@ impl AdminContext {
                 self.set_blocked(&domain, true).await?;
             }
             ReplayStep::File { name } => {
-                files::Delete { file: files::UploadName(name), account: None }.run(self, caller).await?;
+                files::DeleteFile { file: files::UploadName(name), account: None }.run(self, caller).await?;
             }
             ReplayStep::Erase { account, created } => {
                 let account = parse(&account)?;
                 self.require_served(account.domain()).map_err(ControlError::unavailable)?;
                 if !self.has_namesake(&account, created).await? {
                     let jid = AccountJid(account);
-                    users::Remove { jid, force: true, room_messages: false, everywhere: true }
+                    users::RemoveUser { jid, force: true, room_messages: false, everywhere: true }
                         .run(self, caller)
                         .await?;
                 }

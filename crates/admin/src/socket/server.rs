@@ -25,7 +25,7 @@ use crate::limits::{
     CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT, CONTROL_REQUEST_BYTES_MAX,
     PROGRESS_INTERVAL,
 };
-use crate::operations::backup::Stream;
+use crate::operations::backup::StreamBackup;
 use crate::{Caller, ControlError, ControlErrorKind, Operation, OperationResult};
 
 /// The future result of a control request.
@@ -36,7 +36,7 @@ pub trait ControlHandler: Send + Sync + 'static {
     /// Executes one request.
     fn handle<'a>(&'a self, caller: &'a Caller, operation: &'a str, input: Value) -> ControlFuture<'a>;
 
-    /// The store to send, after [`Stream`] was granted.
+    /// The store to send, after [`StreamBackup`] was granted.
     fn store(&self) -> Option<Store> {
         None
     }
@@ -165,7 +165,7 @@ async fn serve_connection(stream: UnixStream, handler: Arc<impl ControlHandler>)
                 return;
             }
         };
-        let is_backup = request.operation == Stream::METADATA.name;
+        let is_backup = request.operation == StreamBackup::METADATA.name;
         let result = execute(request, &*handler, &mut stream).await;
         let store = if is_backup && result.is_ok() { handler.store() } else { None };
         if !send(&mut stream, &encode_reply(result)).await {

@@ -9,7 +9,7 @@ use stentor_store::Store;
 use tokio::sync::watch;
 
 use super::{ControlFuture, ControlHandler};
-use crate::operations::server::Stop;
+use crate::operations::server::StopServer;
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult, ServerPhase};
 
 /// The handler of the control socket, both during startup and once the server is running.
@@ -48,7 +48,7 @@ impl ControlService {
     }
 
     fn handle_while_starting(&self, operation: &str) -> OperationResult<Value> {
-        if operation != Stop::METADATA.name {
+        if operation != StopServer::METADATA.name {
             return Err(ControlError::unavailable(self.startup_task));
         }
         self.phase.send_replace(ServerPhase::Ending);

@@ -14,8 +14,8 @@ use stentor_entity_core::HostRules;
 use stentor_entity_core::account_model::{DisableCause, DisabledRecord, Disabling};
 use stentor_store::RestoreError;
 
-use crate::operations::ban::Ban;
-use crate::operations::users::Remove;
+use crate::operations::ban::BanAddress;
+use crate::operations::users::RemoveUser;
 use sanctions::{AuditedCall, StoredSanctions};
 
 /// The sanctions in a later backup, which an earlier one is compared with.
@@ -45,9 +45,9 @@ fn ban(address: &str, domain: Option<&str>, detail: &str) -> RepeatCommand {
     let mut options = vec!["--yes".to_owned()];
     options.extend(domain.map(|domain| format!("--domain={domain}")));
     for part in detail.split(", ") {
-        if let Some(time) = part.strip_prefix(Ban::SINCE_DETAIL) {
+        if let Some(time) = part.strip_prefix(BanAddress::SINCE_DETAIL) {
             options.push(format!("--since={time}"));
-        } else if part == Ban::DESTROY_ROOMS_DETAIL {
+        } else if part == BanAddress::DESTROY_ROOMS_DETAIL {
             options.push("--destroy-rooms".to_owned());
         }
     }
@@ -127,10 +127,10 @@ impl BackupComparison<'_> {
             let is_known = has_account
                 || self.earlier.removals.contains_key(address)
                 || self.earlier.invited.contains(address);
-            let option = if details.contains(&Remove::EVERYWHERE_DETAIL) && is_known {
+            let option = if details.contains(&RemoveUser::EVERYWHERE_DETAIL) && is_known {
                 Some("--everywhere")
             } else if has_account && self.is_deleted_since(address) {
-                details.contains(&Remove::ROOM_MESSAGES_DETAIL).then_some("--room-messages")
+                details.contains(&RemoveUser::ROOM_MESSAGES_DETAIL).then_some("--room-messages")
             } else {
                 continue;
             };

@@ -126,11 +126,13 @@ impl StoredSanctions {
         let Some(AuditRecord { event, .. }) = stored::decode(value) else { return };
         let detail = event.detail.unwrap_or_default();
         let calls = match event.operation.as_str() {
-            _ if event.outcome == AuditOutcome::Failed || detail.starts_with(ban::Ban::DRY_RUN_DETAIL) => {
+            _ if event.outcome == AuditOutcome::Failed
+                || detail.starts_with(ban::BanAddress::DRY_RUN_DETAIL) =>
+            {
                 return;
             }
-            name if name == users::Remove::METADATA.name => &mut self.deletions,
-            name if name == ban::Ban::METADATA.name => &mut self.ban_commands,
+            name if name == users::RemoveUser::METADATA.name => &mut self.deletions,
+            name if name == ban::BanAddress::METADATA.name => &mut self.ban_commands,
             _ => return,
         };
         if let Some(account) = event.account {

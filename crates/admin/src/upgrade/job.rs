@@ -6,7 +6,7 @@ use stentor_engine::FormatLevel;
 use stentor_jobs::Job;
 
 use crate::limits::{BACKUP_RETRY_DELAY, UPGRADE_FINISH_DELAY, UPGRADE_POLL_INTERVAL};
-use crate::operations::upgrade::Finish;
+use crate::operations::upgrade::FinishUpgrade;
 use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationResult};
 
 impl AdminContext {
@@ -65,7 +65,7 @@ impl Job for UpgradeJob<'_> {
         let is_raised = self.context.administration.level() >= FormatLevel::NEWEST;
         if self.stage == UpgradeStage::Finishing && (is_raised || self.is_due()) {
             let caller = Caller::new(CallerIdentity::Server, AdminRole::Administer, None);
-            self.context.call(&caller, Finish {}).await?;
+            self.context.call(&caller, FinishUpgrade {}).await?;
         }
         self.stage = UpgradeStage::Waiting;
         self.run_standby().await

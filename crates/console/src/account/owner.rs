@@ -113,7 +113,7 @@ impl<'a> AccountOwnerRequest<'a> {
         if !self.context.can_users_invite(self.jid.domain()) || self.context.is_restricted(&self.jid).await? {
             return Ok(None);
         }
-        let input = invitation_list::List {
+        let input = invitation_list::ListInvitations {
             host: None,
             contact: Some(self.jid.clone()),
             expired: false,
@@ -145,7 +145,7 @@ impl<'a> AccountOwnerRequest<'a> {
             csrf_token: self.login.csrf_token(),
             note: account_notice,
             profile: self.call(profiles::ShowProfile { jid: self.jid.clone() }).await?,
-            devices: self.call(devices::List { jid: self.jid.clone() }).await?,
+            devices: self.call(devices::ListUserDevices { jid: self.jid.clone() }).await?,
             invitations: self.invitations().await?,
             length_min: self.length_min(),
             deletion_refusal: self.deletion_refusal().await?,
@@ -195,11 +195,11 @@ impl<'a> AccountOwnerRequest<'a> {
                 return Ok(Ok(with_login(redirect("./"), "")));
             }
             ("export", _) => {
-                let AccountExport { xml, .. } = self.call(user_export::Export { jid }).await?;
+                let AccountExport { xml, .. } = self.call(user_export::ExportUser { jid }).await?;
                 return Ok(Ok(download("account.xml", "application/xml").body(xml)));
             }
             ("invite", _) if self.invitations().await?.is_some_and(|open| open < OWN_INVITATIONS_MAX) => {
-                let input = invitations::Invite {
+                let input = invitations::InvitePerson {
                     contact: Some(jid),
                     host: None,
                     name: None,
@@ -222,9 +222,9 @@ impl<'a> AccountOwnerRequest<'a> {
                     return Ok(Err(refusal));
                 }
                 if self.context.undo_delete_days() > 0 {
-                    self.call(user_trash::Trash { accounts: vec![jid], force: false }).await?;
+                    self.call(user_trash::TrashUsers { accounts: vec![jid], force: false }).await?;
                 } else {
-                    self.call(users::Remove::account(jid)).await?;
+                    self.call(users::RemoveUser::account(jid)).await?;
                 }
                 let page =
                     self.layout.page(StatusCode::OK, &self.layout.language.text("account-deleted"), "");
@@ -232,10 +232,10 @@ impl<'a> AccountOwnerRequest<'a> {
             }
             ("profile", _) => return self.change_profile(values).await,
             ("device", _) => {
-                self.call(devices::Remove { jid, id: values.get("id").to_owned() }).await?;
+                self.call(devices::RemoveUserDevice { jid, id: values.get("id").to_owned() }).await?;
             }
             ("withdraw", _) => {
-                self.call(invitation_list::Revoke { id: None, contact: Some(jid) }).await?;
+                self.call(invitation_list::RevokeInvitation { id: None, contact: Some(jid) }).await?;
             }
             _ => return Ok(Err("account-refused")),
         }
@@ -264,7 +264,7 @@ impl<'a> AccountOwnerRequest<'a> {
             _ => Some(String::new()),
         };
         if name.is_some() || picture.is_some() {
-            self.call(profiles::Change { jid, name, picture }).await?;
+            self.call(profiles::ChangeProfile { jid, name, picture }).await?;
         }
         Ok(Ok(redirect("./?account-saved")))
     }
@@ -283,7 +283,8 @@ impl<'a> AccountOwnerRequest<'a> {
         if new.chars().count() < length_min {
             return Ok(Err("refused-short"));
         }
-        let input = users::Passwd { jid: self.jid.clone(), password: PasswordInput::new(new.to_owned()) };
+        let input =
+            users::SetPassword { jid: self.jid.clone(), password: PasswordInput::new(new.to_owned()) };
         match self.call(input).await {
             Err(error) if error.http_status() == 422 => return Ok(Err("refused-password")),
             changed => changed?,

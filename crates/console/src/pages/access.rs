@@ -15,7 +15,7 @@ use crate::view::{ConsolePage, FilterForm, PageLink, StatusTone, TableCard, Tabl
 
 pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let list = request.call(&tokens::List { after }).await?;
+    let list = request.call(&tokens::ListTokens { after }).await?;
     let mut tokens =
         TableCard::new("Tokens", &["Name", "Role", "Created", "Expires"], "There are no tokens.");
     for token in &list.entries {
@@ -25,7 +25,7 @@ pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsoleP
             TableCell::time(&token.created),
             token.expires.as_deref().map_or(TableCell::text("never"), TableCell::time),
         ];
-        tokens.add(cells, [request.action("Delete", &tokens::Revoke::METADATA, &[("id", &token.id)])]);
+        tokens.add(cells, [request.action("Delete", &tokens::RevokeToken::METADATA, &[("id", &token.id)])]);
     }
     let last = if list.has_more { list.entries.last() } else { None };
     tokens.pages = request.paging_links(last.map(|last| last.id.as_str()));
@@ -34,8 +34,8 @@ pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsoleP
         "A token lets a program use the API. An account with a role can log in here with its password."
             .to_owned();
     page.set_actions([
-        request.action("Give an account a role", &administrators::Grant::METADATA, &[]),
-        request.action("Create a token", &tokens::Create::METADATA, &[]).map(PageLink::main),
+        request.action("Give an account a role", &administrators::GrantRole::METADATA, &[]),
+        request.action("Create a token", &tokens::CreateToken::METADATA, &[]).map(PageLink::main),
     ]);
     page.add(tokens);
     page.add(administrators(request).await?);
@@ -43,7 +43,7 @@ pub(super) async fn tokens(request: &ConsoleRequest) -> OperationResult<ConsoleP
 }
 
 async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> {
-    let list = request.call(&administrators::List { after: None }).await?;
+    let list = request.call(&administrators::ListAdministrators { after: None }).await?;
     let mut table = TableCard::new(
         "Accounts with a role",
         &["Account", "Role", "Second factor", "Since", "Expires"],
@@ -66,12 +66,12 @@ async fn administrators(request: &ConsoleRequest) -> OperationResult<TableCard> 
         ];
         table.add(
             cells,
-            [request.action("Revoke the role", &administrators::Revoke::METADATA, &[("jid", jid)])],
+            [request.action("Revoke the role", &administrators::RevokeRole::METADATA, &[("jid", jid)])],
         );
     }
     let last = if list.has_more { list.entries.last() } else { None };
     table.pages.extend(last.and_then(|last| {
-        request.action("Next page", &administrators::List::METADATA, &[("after", &last.jid)])
+        request.action("Next page", &administrators::ListAdministrators::METADATA, &[("after", &last.jid)])
     }));
     with_people(request, table).await
 }
@@ -80,7 +80,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
     let filters = [("operation", "What"), ("about", "About"), ("by", "Who")];
     let [operation, about, by] = filters.map(|(name, _)| request.parameter(name));
     let after = request.parameter("after").parse::<u64>().ok();
-    let input = audit::List {
+    let input = audit::ListAuditEntries {
         domain: None,
         operation: parse_optional("operation", operation)?,
         about: parse_optional("about", about)?,
@@ -89,7 +89,7 @@ pub(super) async fn audit(request: &ConsoleRequest) -> OperationResult<ConsolePa
         limit: PAGE_ROWS as u32,
     };
     let export = export_url(
-        &audit::List::METADATA,
+        &audit::ListAuditEntries::METADATA,
         &[("operation", operation), ("about", about), ("by", by), ("limit", "500")],
     );
     let ResultPage { entries, has_more, .. } = request.call(&input).await?;

@@ -3,10 +3,8 @@
 use askama::Template;
 use stentor_admin::operations::group_list::GroupEntry;
 use stentor_admin::operations::user_list::{self, UserEntry};
-use stentor_admin::operations::user_selection::AccountSelection;
-use stentor_admin::operations::{
-    enabling, group_moves, groups, restrictions, user_batches, user_selection, user_trash,
-};
+use stentor_admin::operations::user_selection::{self, AccountSelection};
+use stentor_admin::operations::{enabling, group_moves, groups, restrictions, user_batches, user_trash};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::accounts::{link, state};
@@ -57,7 +55,7 @@ pub(super) async fn add(page: &mut ConsolePage, request: &ConsoleRequest) -> Ope
     };
     let mut domains = request.domains().await;
     // Otherwise only the beginning of an address is found.
-    let can_search_names = request.is_available(&user_list::Search::METADATA);
+    let can_search_names = request.is_available(&user_list::SearchUsers::METADATA);
     let (groups, has_more_groups) = if can_search_names {
         first_group_entries(request, request.selected_domain(&domains)).await?
     } else {
@@ -75,7 +73,9 @@ pub(super) async fn add(page: &mut ConsolePage, request: &ConsoleRequest) -> Ope
         group: group.to_owned(),
         groups,
         has_more_groups,
-        is_only_disabled: request.is_available(&user_selection::Select::METADATA).then_some(is_only_disabled),
+        is_only_disabled: request
+            .is_available(&user_selection::SelectUsers::METADATA)
+            .then_some(is_only_disabled),
     });
     page.add(table);
     Ok(())
@@ -95,10 +95,10 @@ async fn results(
         selection: selection_bar(request, all_label(text, group)),
         ..TableCard::new("", &["Account", "State", "Sessions", "Last seen"], "")
     };
-    let searches_names = !text.is_empty() && request.is_available(&user_list::Search::METADATA);
+    let searches_names = !text.is_empty() && request.is_available(&user_list::SearchUsers::METADATA);
     let (entries, has_more) = if searches_names || !group.is_empty() {
         let group = parse_optional("group", group)?;
-        let input = user_list::Search { text: text.to_owned(), host, group, after, invited: true };
+        let input = user_list::SearchUsers { text: text.to_owned(), host, group, after, invited: true };
         let matches = request.call(&input).await?;
         if !matches.invited.is_empty() {
             table.following = Some(Box::new(invited_table(request, &matches.invited)));
@@ -120,7 +120,7 @@ async fn results(
         }
         (matches.entries, matches.has_more)
     } else {
-        let input = user_list::List {
+        let input = user_list::ListUsers {
             after,
             host,
             prefix: parse_optional("prefix", text)?,
@@ -148,7 +148,7 @@ async fn disabled_accounts(
     host: &str,
     group: &str,
 ) -> OperationResult<TableCard> {
-    let input = user_selection::Select {
+    let input = user_selection::SelectUsers {
         search: parse_optional("search", text)?,
         group: parse_optional("group", group)?,
         host: parse_optional("host", host)?,
@@ -190,16 +190,16 @@ fn all_label(text: &str, group: &str) -> &'static str {
 
 fn selection_bar(request: &ConsoleRequest, all_label: &str) -> Option<SelectionBar> {
     let delete = if request.undo_delete_days() > 0 {
-        &user_trash::Trash::METADATA
+        &user_trash::TrashUsers::METADATA
     } else {
-        &user_batches::DeleteMany::METADATA
+        &user_batches::DeleteUsers::METADATA
     };
     let operations = [
-        ("Add to a group", &groups::Add::METADATA),
-        ("Move to another group", &group_moves::Move::METADATA),
-        ("Lift the restriction", &restrictions::Unrestrict::METADATA),
-        ("Disable", &user_batches::DisableMany::METADATA),
-        ("Enable", &enabling::EnableMany::METADATA),
+        ("Add to a group", &groups::AddGroupMembers::METADATA),
+        ("Move to another group", &group_moves::MoveGroupMembers::METADATA),
+        ("Lift the restriction", &restrictions::UnrestrictUsers::METADATA),
+        ("Disable", &user_batches::DisableUsers::METADATA),
+        ("Enable", &enabling::EnableUsers::METADATA),
         ("Delete", delete),
     ];
     SelectionBar::new(request, all_label.to_owned(), &operations)

@@ -5,10 +5,10 @@ use stentor_admin::operations::contacts::{self, AddressEntry};
 use stentor_admin::operations::user_list::{self, DisabledEntry, UserDetails};
 use stentor_admin::operations::user_trash::{self, DeletedAccount};
 use stentor_admin::operations::{
-    administrators, archives, ban, ban_list, devices, files, invitations, memberships, nodes, password_reset,
-    profiles, push, restrictions, sessions, sheet, trace, user_export, users,
+    administrators, archives, ban, ban_list, devices, enabling, files, group_moves, invitations, memberships,
+    nodes, password_reset, profiles, push, restrictions, sessions, sheet, trace, user_export, user_groups,
+    user_onboarding, users,
 };
-use stentor_admin::operations::{enabling, group_moves, user_groups, user_onboarding};
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
 use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, rooms};
@@ -30,20 +30,24 @@ pub(crate) fn link(jid: &str) -> TableCell {
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let host = request.parameter("domain");
-    request.caller.require_role(&user_list::List::METADATA)?;
+    request.caller.require_role(&user_list::ListUsers::METADATA)?;
     let mut page = ConsolePage::new(
         ACCOUNTS,
         if host.is_empty() { "Accounts".to_owned() } else { format!("Accounts of {host}") },
     );
     page.set_actions([
         Some(PageLink::new("Export CSV", export_address(request, host).await)),
-        request.action("Import CSV", &sheet::Import::METADATA, &[("host", host)]),
-        request.action("Create an account", &user_onboarding::Onboard::METADATA, &[("host", host)]),
+        request.action("Import CSV", &sheet::ImportSheet::METADATA, &[("host", host)]),
+        request.action("Create an account", &user_onboarding::OnboardUser::METADATA, &[("host", host)]),
         request
-            .action("Invite somebody", &invitations::Invite::METADATA, &[("host", host)])
+            .action("Invite somebody", &invitations::InvitePerson::METADATA, &[("host", host)])
             .map(PageLink::main),
     ]);
-    let moves = request.action("Move whole groups", &group_moves::MoveAll::METADATA, &[("_domain", host)]);
+    let moves = request.action(
+        "Move whole groups",
+        &group_moves::MoveAllGroupMembers::METADATA,
+        &[("_domain", host)],
+    );
     let deleted = deleted_accounts::link(request, host).await?;
     page.actions.splice(0..0, moves.into_iter().chain(deleted));
     account_list::add(&mut page, request).await?;
@@ -52,13 +56,13 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
 
 /// The address of the list that "Import CSV" reads. A person who may not see names gets the bare accounts.
 async fn export_address(request: &ConsoleRequest, host: &str) -> String {
-    if !request.may_call(&sheet::Export::METADATA) {
-        export_url(&user_list::List::METADATA, &[("host", host)])
+    if !request.may_call(&sheet::ExportSheet::METADATA) {
+        export_url(&user_list::ListUsers::METADATA, &[("host", host)])
     } else if host.is_empty() && request.domains().await.len() > 1 {
         // Each list is for one domain, which that page lets the person choose.
         SPREADSHEET.to_owned()
     } else {
-        export_url(&sheet::Export::METADATA, &[("host", host)])
+        export_url(&sheet::ExportSheet::METADATA, &[("host", host)])
     }
 }
 
@@ -82,9 +86,9 @@ pub(crate) fn disabled_cell(disabled: &DisabledEntry) -> TableCell {
 }
 
 pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&user_list::ShowAccount::METADATA)?;
+    request.caller.require_role(&user_list::ShowUser::METADATA)?;
     let account: AccountJid = parse_required("jid", jid)?;
-    let user = request.call(&user_list::ShowAccount { jid: account.clone() }).await?;
+    let user = request.call(&user_list::ShowUser { jid: account.clone() }).await?;
     let jid = user.jid.as_str();
     let may_change = request.has_rights_over(&account).await?;
     let action = |label: &str, metadata: &OperationMetadata| {
@@ -113,56 +117,56 @@ pub(super) async fn detail_page(request: &ConsoleRequest, jid: &str) -> Operatio
         facts.push(("Restricted".to_owned(), TableCell::text("Yes, by a former group")));
     }
     let count = number(user.contacts);
-    let contacts = action("", &contacts::List::METADATA)
+    let contacts = action("", &contacts::ListContacts::METADATA)
         .map_or(TableCell::text(&count), |list| TableCell::link(&count, list.href));
     facts.push(("Contacts".to_owned(), contacts));
     facts.push(("Offline messages".to_owned(), TableCell::text(number(user.offline_messages))));
     page.add(PropertyCard { title: String::new(), facts });
     let export =
-        PageLink::new("Export all data", export_url(&user_export::Export::METADATA, &[("jid", jid)]));
+        PageLink::new("Export all data", export_url(&user_export::ExportUser::METADATA, &[("jid", jid)]));
     let data = [
-        action("Contacts", &contacts::List::METADATA),
-        action("Blocked addresses", &contacts::Blocked::METADATA),
-        action("Files and storage", &files::List::METADATA),
-        action("Nodes", &nodes::List::METADATA),
-        (may_change && request.may_call(&user_export::Export::METADATA)).then_some(export),
+        action("Contacts", &contacts::ListContacts::METADATA),
+        action("Blocked addresses", &contacts::ListBlockedAddresses::METADATA),
+        action("Files and storage", &files::ListFiles::METADATA),
+        action("Nodes", &nodes::ListNodes::METADATA),
+        (may_change && request.may_call(&user_export::ExportUser::METADATA)).then_some(export),
     ];
     page.add(ButtonCard { title: "Data", actions: data.into_iter().flatten().collect() });
     page.add(sessions(request, &user, may_change));
     page.add(devices(request, &account, may_change).await?);
-    if let Ok(list) = request.call(&memberships::Groups { jid: account.clone(), after: None }).await {
-        let show_all = action("Show all", &memberships::Groups::METADATA);
+    if let Ok(list) = request.call(&memberships::ListUserGroups { jid: account.clone(), after: None }).await {
+        let show_all = action("Show all", &memberships::ListUserGroups::METADATA);
         let mut table = membership_table("Groups", &list.entries, group_link, show_all);
         name_groups(request, account.domain(), &mut table).await?;
         if may_change && user.deleted.is_none() {
             let values = [("jid", jid), (CHOSEN_FIELD, "yes")];
             table.pages.extend(request.action(
                 "Change the groups",
-                &user_groups::SetGroups::METADATA,
+                &user_groups::SetUserGroups::METADATA,
                 &values,
             ));
             if user.keeps_restriction {
-                let unrestrict = &restrictions::Unrestrict::METADATA;
+                let unrestrict = &restrictions::UnrestrictUsers::METADATA;
                 table.pages.extend(request.action("Lift the restriction", unrestrict, &one_account(jid)));
             }
         }
         page.add(table);
     }
-    if let Ok(list) = request.call(&memberships::Rooms { jid: account, after: None }).await {
-        let show_all = action("Show all", &memberships::Rooms::METADATA);
+    if let Ok(list) = request.call(&memberships::ListUserRooms { jid: account, after: None }).await {
+        let show_all = action("Show all", &memberships::ListUserRooms::METADATA);
         page.add(membership_table("Rooms", &list.entries, rooms::link, show_all));
     }
     let more = [
-        action("Change the name", &profiles::Change::METADATA),
+        action("Change the name", &profiles::ChangeProfile::METADATA),
         if request.keeps_password_of(jid) {
-            action("Set a password", &users::Passwd::METADATA)
+            action("Set a password", &users::SetPassword::METADATA)
         } else {
             None
         },
-        action("Give a role", &administrators::Grant::METADATA),
-        action("Trace messages", &trace::Trace::METADATA),
-        action("Check push", &push::Check::METADATA),
-        action("Delete the archive", &archives::Delete::METADATA),
+        action("Give a role", &administrators::GrantRole::METADATA),
+        action("Trace messages", &trace::TraceMessages::METADATA),
+        action("Check push", &push::CheckPush::METADATA),
+        action("Delete the archive", &archives::DeleteArchive::METADATA),
     ];
     page.add(ButtonCard { title: "More", actions: more.into_iter().flatten().collect() });
     Ok(page)
@@ -187,7 +191,7 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
     }
     let action = |label: &str, metadata: &OperationMetadata| request.action(label, metadata, &[("jid", jid)]);
     let reset = if !is_disabled && request.keeps_password_of(jid) {
-        action("Reset the password", &password_reset::Reset::METADATA)
+        action("Reset the password", &password_reset::ResetPassword::METADATA)
     } else {
         None
     };
@@ -197,26 +201,32 @@ fn add_access(page: &mut ConsolePage, request: &ConsoleRequest, user: &UserDetai
         causes.extend(disabled.others.iter().map(|other| other.cause));
     }
     let switch = if causes.iter().any(|cause| *cause != DisableCause::Banned) {
-        action("Enable", &enabling::Enable::METADATA)
+        action("Enable", &enabling::EnableUser::METADATA)
     } else {
-        action("Disable", &users::Disable::METADATA)
+        action("Disable", &users::DisableUser::METADATA)
     };
     let is_banned = causes.contains(&DisableCause::Banned);
-    let unban = if is_banned { action("Lift the ban", &ban_list::Unban::METADATA) } else { None };
+    let unban = if is_banned { action("Lift the ban", &ban_list::UnbanAddress::METADATA) } else { None };
     let delete = if request.undo_delete_days() > 0 {
         request.action(
             "Delete",
-            &user_trash::Trash::METADATA,
+            &user_trash::TrashUsers::METADATA,
             &[&one_account(jid)[..], &[("_next", ACCOUNTS)]].concat(),
         )
     } else {
         request.action(
             "Delete",
-            &users::Remove::METADATA,
+            &users::RemoveUser::METADATA,
             &[("jid", jid), (CHOSEN_FIELD, "yes"), ("_next", ACCOUNTS)],
         )
     };
-    page.set_actions([reset.map(PageLink::main), unban, switch, action("Ban", &ban::Ban::METADATA), delete]);
+    page.set_actions([
+        reset.map(PageLink::main),
+        unban,
+        switch,
+        action("Ban", &ban::BanAddress::METADATA),
+        delete,
+    ]);
 }
 
 /// Adds the state of a deleted account, and the buttons that restore or erase it.
@@ -239,9 +249,9 @@ fn add_deletion(
         let erase = [("jid", deleted.jid.as_str()), (CHOSEN_FIELD, "yes"), ("_next", ACCOUNTS)];
         page.set_actions([
             request
-                .action("Restore", &user_trash::Restore::METADATA, &one_account(&deleted.jid))
+                .action("Restore", &user_trash::RestoreUsers::METADATA, &one_account(&deleted.jid))
                 .map(PageLink::main),
-            request.action("Erase now", &users::Remove::METADATA, &erase),
+            request.action("Erase now", &users::RemoveUser::METADATA, &erase),
         ]);
     }
 }
@@ -266,10 +276,10 @@ async fn name_groups(request: &ConsoleRequest, domain: &str, table: &mut TableCa
 
 /// The role of an account. `None` if it is not known, for example because the person may not list roles.
 async fn role_cell(request: &ConsoleRequest, jid: &str) -> Option<TableCell> {
-    if !request.may_call(&administrators::List::METADATA) {
+    if !request.may_call(&administrators::ListAdministrators::METADATA) {
         return None;
     }
-    let list = request.call(&administrators::List { after: None }).await.ok()?;
+    let list = request.call(&administrators::ListAdministrators { after: None }).await.ok()?;
     match list.entries.iter().find(|administrator| administrator.jid == jid) {
         Some(entry) => Some(TableCell::text(entry.role.describe_with_domain(entry.domain.as_deref()))),
         None if list.has_more => None,
@@ -303,7 +313,7 @@ fn sessions(request: &ConsoleRequest, user: &UserDetails, may_change: bool) -> T
             .peer
             .as_deref()
             .map_or(TableCell::badge("Waiting to resume", StatusTone::Warn), TableCell::text);
-        let end = request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)]);
+        let end = request.action("End", &sessions::KickSessions::METADATA, &[("jid", &session.jid)]);
         table.add(
             vec![TableCell::text(resource), peer, TableCell::text(duration(session.age_seconds))],
             [if may_change { end } else { None }],
@@ -318,7 +328,7 @@ async fn devices(
     may_change: bool,
 ) -> OperationResult<TableCard> {
     let jid = account.as_str();
-    let devices = request.call(&devices::List { jid: account.clone() }).await?;
+    let devices = request.call(&devices::ListUserDevices { jid: account.clone() }).await?;
     let mut table = TableCard::new(
         "Devices",
         &["Device", "Login method", "First seen", "Last login"],
@@ -333,7 +343,7 @@ async fn devices(
             TableCell::text(ago(device.seen_seconds)),
         ];
         let revoke = device.id.and_then(|id| {
-            request.action("Revoke", &devices::Remove::METADATA, &[("jid", jid), ("id", &id)])
+            request.action("Revoke", &devices::RemoveUserDevice::METADATA, &[("jid", jid), ("id", &id)])
         });
         table.add(cells, [if may_change { revoke } else { None }]);
     }

@@ -12,10 +12,10 @@ use crate::view::{ButtonCard, ConsolePage, PropertyCard, StatusTone, TableCard, 
 
 /// Adds the card with the active accounts, if the person's role allows it.
 pub(super) async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest) -> OperationResult<()> {
-    if !request.is_available(&user_count::Count::METADATA) {
+    if !request.is_available(&user_count::CountUsers::METADATA) {
         return Ok(());
     }
-    let input = user_list::List {
+    let input = user_list::ListUsers {
         host: None,
         prefix: None,
         limit: Some(INLINE_COUNT_ACCOUNTS_MAX as u16),
@@ -23,11 +23,12 @@ pub(super) async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest)
     };
     let first = request.call(&input).await?;
     if first.has_more {
-        let count = request.action("Count active accounts", &user_count::Count::METADATA, &[("_run", "yes")]);
+        let count =
+            request.action("Count active accounts", &user_count::CountUsers::METADATA, &[("_run", "yes")]);
         page.add(ButtonCard { title: "People", actions: count.into_iter().collect() });
     } else {
         let AccountCounts { accounts, day, week, month, .. } =
-            request.call(&user_count::Count { host: None }).await?;
+            request.call(&user_count::CountUsers { host: None }).await?;
         let properties = [
             ("Accounts", accounts),
             ("Active in a day", day),
@@ -42,10 +43,10 @@ pub(super) async fn add_people(page: &mut ConsolePage, request: &ConsoleRequest)
 
 /// The card with the log's recent warnings. `None` if the person's role does not allow it.
 pub(super) async fn warnings(request: &ConsoleRequest) -> OperationResult<Option<TableCard>> {
-    if !request.is_available(&process::Warnings::METADATA) {
+    if !request.is_available(&process::ListWarnings::METADATA) {
         return Ok(None);
     }
-    let list = request.call(&process::Warnings {}).await?;
+    let list = request.call(&process::ListWarnings {}).await?;
     let mut table =
         TableCard::new("Recent warnings", &["What", "Kind", "When"], "No warnings since the server started.");
     for LogWarning { time, is_error, message, details } in list.entries.iter().take(WARNINGS_DISPLAYED_MAX) {
@@ -58,7 +59,7 @@ pub(super) async fn warnings(request: &ConsoleRequest) -> OperationResult<Option
             .add(vec![TableCell::text(capital(message)).with_note(details), kind, TableCell::time(time)], []);
     }
     if list.entries.len() > WARNINGS_DISPLAYED_MAX {
-        table.pages.extend(request.action("Show all", &process::Warnings::METADATA, &[]));
+        table.pages.extend(request.action("Show all", &process::ListWarnings::METADATA, &[]));
     }
     Ok(Some(table))
 }

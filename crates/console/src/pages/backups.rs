@@ -10,7 +10,7 @@ use crate::request::ConsoleRequest;
 use crate::view::{ConsolePage, NoticeBox, PageLink, PropertyCard, StatusTone, TableCard, TableCell};
 
 pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let BackupList { schedule, status, is_cluster, backups } = request.call(&backups::List {}).await?;
+    let BackupList { schedule, status, is_cluster, backups } = request.call(&backups::ListBackups {}).await?;
     let mut page = ConsolePage::new(BACKUPS, "Backups");
     let Some((schedule, status)) = schedule.zip(status) else {
         page.add(off_notice(is_cluster));
@@ -18,7 +18,9 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     };
     page.intro =
         "The server makes these by itself, and verifies each. Copy them to another machine too.".to_owned();
-    page.set_actions([request.action("Back up now", &backups::Create::METADATA, &[]).map(PageLink::main)]);
+    page.set_actions([request
+        .action("Back up now", &backups::CreateBackup::METADATA, &[])
+        .map(PageLink::main)]);
     if status.is_running {
         page.add(NoticeBox::new(
             StatusTone::Plain,

@@ -12,10 +12,10 @@ use crate::view::{ConsolePage, PageLink, SearchForm, TableCard, TableCell, addre
 
 /// The button that leads to the page. `None` if deletions cannot be undone, and no earlier one is waiting.
 pub(super) async fn link(request: &ConsoleRequest, host: &str) -> OperationResult<Option<PageLink>> {
-    if !request.may_call(&user_trash::Deleted::METADATA) {
+    if !request.may_call(&user_trash::ListDeletedUsers::METADATA) {
         return Ok(None);
     }
-    let first = user_trash::Deleted {
+    let first = user_trash::ListDeletedUsers {
         search: None,
         host: parse_optional("host", host)?,
         limit: Some(1),
@@ -26,10 +26,10 @@ pub(super) async fn link(request: &ConsoleRequest, host: &str) -> OperationResul
 }
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&user_trash::Deleted::METADATA)?;
+    request.caller.require_role(&user_trash::ListDeletedUsers::METADATA)?;
     let text = request.parameter("q");
     let host = request.parameter("domain");
-    let input = user_trash::Deleted {
+    let input = user_trash::ListDeletedUsers {
         search: parse_optional("search", text)?,
         host: parse_optional("host", host)?,
         limit: Some(PAGE_ROWS as u16),
@@ -40,7 +40,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         "" => ("No deleted account can be restored.".to_owned(), "Select all deleted accounts"),
         _ => (format!("No name or address contains “{text}”."), "Select all that match"),
     };
-    let operations = [("Restore the selected", &user_trash::Restore::METADATA)];
+    let operations = [("Restore the selected", &user_trash::RestoreUsers::METADATA)];
     let mut table = TableCard {
         is_result: true,
         selection: SelectionBar::new(request, all_label.to_owned(), &operations),
@@ -55,10 +55,10 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
                 TableCell::time(&account.expires),
             ],
             [
-                request.action("Restore", &user_trash::Restore::METADATA, &one_account(&account.jid)),
+                request.action("Restore", &user_trash::RestoreUsers::METADATA, &one_account(&account.jid)),
                 request.action(
                     "Erase now",
-                    &users::Remove::METADATA,
+                    &users::RemoveUser::METADATA,
                     &[("jid", &account.jid), (CHOSEN_FIELD, "yes")],
                 ),
             ],

@@ -12,7 +12,7 @@ use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell, addre
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let ResultPage { entries, has_more, .. } = request.call(&domains::List { after }).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&domains::ListDomains { after }).await?;
     let is_global = request.caller.domain.is_none();
     let mut table = TableCard::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
@@ -38,9 +38,9 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
             if state == "closed" {
                 change("Open", &domains::ReopenDomain::METADATA)
             } else {
-                change("Close", &domains::Close::METADATA)
+                change("Close", &domains::CloseDomain::METADATA)
             },
-            change("Delete", &domains::Remove::METADATA),
+            change("Delete", &domains::RemoveDomain::METADATA),
         ];
         table.add(cells, actions);
     }
@@ -49,8 +49,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(DOMAINS, "Domains");
     if is_global {
         page.set_actions([
-            request.action("Check DNS", &dns::Check::METADATA, &[]),
-            request.action("Add domains", &domains::Add::METADATA, &[]).map(PageLink::main),
+            request.action("Check DNS", &dns::CheckDns::METADATA, &[]),
+            request.action("Add domains", &domains::AddDomain::METADATA, &[]).map(PageLink::main),
         ]);
     }
     page.add(table);
@@ -59,7 +59,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
 
 pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let ResultPage { entries, has_more, .. } = request.call(&certificates::List { after }).await?;
+    let ResultPage { entries, has_more, .. } =
+        request.call(&certificates::ListCertificates { after }).await?;
     let mut table = TableCard::new("", &["Domain", "Source", "Expires"], "There are no more domains.");
     let change = |label, metadata, domain: &str| {
         if request.caller.domain.is_none() {
@@ -87,12 +88,12 @@ pub(super) async fn certificates(request: &ConsoleRequest) -> OperationResult<Co
         ];
         let actions = [
             if order.is_some() {
-                change("Order now", &certificates::Renew::METADATA, domain)
+                change("Order now", &certificates::RenewCertificate::METADATA, domain)
             } else {
-                change("Upload", &certificates::Add::METADATA, domain)
+                change("Upload", &certificates::AddCertificate::METADATA, domain)
             },
             if matches!(source.as_str(), "acme" | "added") {
-                change("Delete", &certificates::Remove::METADATA, domain)
+                change("Delete", &certificates::RemoveCertificate::METADATA, domain)
             } else {
                 None
             },

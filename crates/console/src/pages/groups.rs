@@ -21,12 +21,12 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let text = request.parameter("q");
     let domains = request.domains().await;
     let host = request.selected_domain(&domains);
-    request.caller.require_role(&group_list::List::METADATA)?;
+    request.caller.require_role(&group_list::ListGroups::METADATA)?;
     let table = results(request, text, host).await?;
     let mut page = ConsolePage::new(GROUPS, "Groups");
     page.intro = "The members of a group are on each other's contact lists.".to_owned();
     page.set_actions([
-        request.action("Change several groups", &group_batches::ChangeMany::METADATA, &[("_domain", host)]),
+        request.action("Change several groups", &group_batches::ChangeGroups::METADATA, &[("_domain", host)]),
         request
             .action("Create a group", &groups::CreateGroup::METADATA, &[("host", host)])
             .map(PageLink::main),
@@ -51,7 +51,7 @@ async fn results(request: &ConsoleRequest, text: &str, host: &str) -> OperationR
         table.pages = pages;
         entries
     } else {
-        let input = group_list::Search { text: text.to_owned(), host: parse_optional("host", host)? };
+        let input = group_list::SearchGroups { text: text.to_owned(), host: parse_optional("host", host)? };
         let matches = request.call(&input).await?;
         table.empty = format!("No group's name contains “{text}”.");
         if matches.has_more {
@@ -77,7 +77,7 @@ async fn page_of_all(
         let (shown, pages) = request.page_of(&all, |entry| &entry.group);
         return Ok((shown.to_vec(), pages));
     }
-    let input = group_list::List {
+    let input = group_list::ListGroups {
         after: parse_optional("after", request.parameter("after"))?,
         host: parse_optional("host", host)?,
         prefix: None,
@@ -161,12 +161,14 @@ pub(super) async fn detail_page(request: &ConsoleRequest, group: &str) -> Operat
 fn main_actions(request: &ConsoleRequest, entry: &GroupEntry, host: &str) -> Vec<PageLink> {
     let group = [("group", entry.group.as_str())];
     let mut actions = Vec::new();
-    if entry.has_chosen_members() && request.may_call(&groups::Add::METADATA) {
-        actions.extend(request.action("Add members", &groups::Add::METADATA, &group).map(PageLink::main));
+    if entry.has_chosen_members() && request.may_call(&groups::AddGroupMembers::METADATA) {
+        actions.extend(
+            request.action("Add members", &groups::AddGroupMembers::METADATA, &group).map(PageLink::main),
+        );
         let values = [("host", host), ("groups", entry.group.as_str())];
-        actions.extend(request.action("Invite", &invitations::Invite::METADATA, &values));
+        actions.extend(request.action("Invite", &invitations::InvitePerson::METADATA, &values));
     }
-    actions.extend(request.action("Announce", &announce::Announce::METADATA, &group));
+    actions.extend(request.action("Announce", &announce::SendAnnouncement::METADATA, &group));
     actions
 }
 
@@ -174,7 +176,7 @@ fn main_actions(request: &ConsoleRequest, entry: &GroupEntry, host: &str) -> Vec
 fn changes(request: &ConsoleRequest, entry: &GroupEntry, list: &str) -> Vec<PageLink> {
     let group = entry.group.as_str();
     let button = |task: &GroupTask| {
-        request.action(task.title, &groups::Change::METADATA, &[("group", group), (TASK_FIELD, task.id)])
+        request.action(task.title, &groups::ChangeGroup::METADATA, &[("group", group), (TASK_FIELD, task.id)])
     };
     let restriction = if entry.is_restricted { group_forms::LIFT_RESTRICTION } else { group_forms::RESTRICT };
     if entry.is_directory {
@@ -183,7 +185,8 @@ fn changes(request: &ConsoleRequest, entry: &GroupEntry, list: &str) -> Vec<Page
     let room = if entry.room.is_some() { group_forms::DETACH_ROOM } else { group_forms::ADD_ROOM };
     let everybody = if entry.has_everybody { group_forms::STOP_ADDING } else { group_forms::ADD_EVERYBODY };
     let tasks = [group_forms::RENAME, room, restriction, everybody];
-    let deletion = request.action("Delete", &groups::Delete::METADATA, &[("group", group), ("_next", list)]);
+    let deletion =
+        request.action("Delete", &groups::DeleteGroup::METADATA, &[("group", group), ("_next", list)]);
     tasks.iter().filter_map(button).chain(deletion).collect()
 }
 
@@ -206,7 +209,7 @@ fn member_table(request: &ConsoleRequest, entry: &GroupEntry, members: &[GroupMe
         };
         let values = [("group", entry.group.as_str()), ("members", member.jid.as_str())];
         let remove = if entry.has_chosen_members() {
-            request.action("Remove", &groups::Remove::METADATA, &values)
+            request.action("Remove", &groups::RemoveGroupMembers::METADATA, &values)
         } else {
             None
         };

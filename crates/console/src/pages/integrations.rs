@@ -23,7 +23,7 @@ fn state(failure: Option<&str>) -> TableCell {
 }
 
 pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let list = request.call(&components::List {}).await?;
+    let list = request.call(&components::ListComponents {}).await?;
     let mut table =
         TableCard::new("", &["Component", "State", "Queued stanzas"], "No components are configured.");
     for ComponentEntry { domain, names, is_connected, waiting } in list.entries {
@@ -50,7 +50,7 @@ pub(super) async fn components(request: &ConsoleRequest) -> OperationResult<Cons
 }
 
 pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let WebhookList { webhooks } = request.call(&webhooks::List {}).await?;
+    let WebhookList { webhooks } = request.call(&webhooks::ListWebhooks {}).await?;
     let columns = ["Webhook", "State", "Queued events", "Last delivery"];
     let mut table = TableCard::new("", &columns, "No webhooks are configured.");
     for webhook in webhooks {
@@ -60,7 +60,10 @@ pub(super) async fn webhooks(request: &ConsoleRequest) -> OperationResult<Consol
             TableCell::text(number(webhook.backlog_events)),
             webhook.delivered.as_deref().map_or(TableCell::text("never"), TableCell::time),
         ];
-        table.add(cells, [request.action("Test", &webhooks::Test::METADATA, &[("name", &webhook.name)])]);
+        table.add(
+            cells,
+            [request.action("Test", &webhooks::TestWebhook::METADATA, &[("name", &webhook.name)])],
+        );
     }
     Ok(page(
         WEBHOOKS,
@@ -75,7 +78,7 @@ pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<Con
         TableCard::new("", &["Domain", "State", "People", "Last sync"], "No domain uses an LDAP directory.");
     for domain in request.domains().await {
         let values = [("domain", domain.as_str())];
-        let input = ldap::Status { domain: parse_required("domain", &domain)? };
+        let input = ldap::ShowLdapStatus { domain: parse_required("domain", &domain)? };
         let [state, people, ended] = match request.call(&input).await {
             Ok(report) => [
                 state(report.error.as_deref()),
@@ -89,8 +92,8 @@ pub(super) async fn directories(request: &ConsoleRequest) -> OperationResult<Con
             Err(error) => return Err(error),
         };
         let actions = [
-            request.action("Details", &ldap::Status::METADATA, &values),
-            request.action("Sync now", &ldap::Synchronise::METADATA, &values),
+            request.action("Details", &ldap::ShowLdapStatus::METADATA, &values),
+            request.action("Sync now", &ldap::SyncLdap::METADATA, &values),
         ];
         table.add(vec![TableCell::text(&domain), state, people, ended], actions);
     }

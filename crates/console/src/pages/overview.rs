@@ -91,9 +91,9 @@ pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(HOME, if answered_by.is_some() { "Cluster" } else { "Server" });
     page.intro = answered_by.as_ref().map_or("Live".to_owned(), |name| format!("Live view from {name}"));
     page.set_actions([
-        request.action("Trace messages", &trace::Trace::METADATA, &[]),
-        request.action("Announce", &announce::Announce::METADATA, &[]),
-        request.action("Invite somebody", &invitations::Invite::METADATA, &[]).map(PageLink::main),
+        request.action("Trace messages", &trace::TraceMessages::METADATA, &[]),
+        request.action("Announce", &announce::SendAnnouncement::METADATA, &[]),
+        request.action("Invite somebody", &invitations::InvitePerson::METADATA, &[]).map(PageLink::main),
     ]);
     if let Some(finishes_at) = overview.upgrade.as_ref().and_then(|upgrade| upgrade.finishes_at.as_ref()) {
         let text = format!(

@@ -18,8 +18,8 @@ use crate::view::{
 };
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&reports::List::METADATA)?;
-    let input = reports::List {
+    request.caller.require_role(&reports::ListReports::METADATA)?;
+    let input = reports::ListReports {
         host: parse_optional("host", request.parameter("domain"))?,
         about: None,
         after: parse_optional("after", request.parameter("after"))?,
@@ -42,8 +42,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut page = ConsolePage::new(REPORTS, "Reports");
     page.intro = "Addresses that users have blocked and reported, newest first.".to_owned();
     page.set_actions([
-        request.action("Banned addresses", &ban_list::Banned::METADATA, &[]),
-        request.action("Ban an address", &ban::Ban::METADATA, &[]),
+        request.action("Banned addresses", &ban_list::ListBans::METADATA, &[]),
+        request.action("Ban an address", &ban::BanAddress::METADATA, &[]),
     ]);
     page.add(with_people(request, table).await?);
     Ok(page)
@@ -79,7 +79,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, id: &str) -> Operation
     let mut page = ConsolePage::new(REPORTS, "Report");
     page.back = Some(PageLink::new("Reports", REPORTS));
     let parties = [("jid", report.reporter.as_str()), ("other", &exact_address(&report.reported))];
-    page.set_actions([request.action("Trace messages", &trace::Trace::METADATA, &parties)]);
+    page.set_actions([request.action("Trace messages", &trace::TraceMessages::METADATA, &parties)]);
     page.add(summary(request, report).await?);
     page.add(messages(request, &details));
     page.add(sanctions(request, &details));
@@ -147,7 +147,7 @@ fn sanctions(
             [("room", report.reported.as_str()), ("person", author), ("affiliation", "outcast"), chosen];
         offer(
             TableCell::text("Keep the person out of this room. Their other chats go on."),
-            request.action("Ban from the room", &rooms::Affiliate::METADATA, &values),
+            request.action("Ban from the room", &rooms::SetRoomAffiliation::METADATA, &values),
         );
     }
     // A domain has no account: a form would read it as the name of a local one.
@@ -156,14 +156,14 @@ fn sanctions(
     if request.may_see_accounts_of(domain) {
         offer(
             TableCell::text("Suspend the person until you enable the account again. Nothing is deleted."),
-            request.action("Disable", &users::Disable::METADATA, &[("jid", offender), chosen]),
+            request.action("Disable", &users::DisableUser::METADATA, &[("jid", offender), chosen]),
         );
     }
     offer(
         TableCell::text(
             "Lock the person out, and delete all that they have sent to anybody. This cannot be undone.",
         ),
-        request.action("Ban", &ban::Ban::METADATA, &[("jid", offender), ("_next", REPORTS)]),
+        request.action("Ban", &ban::BanAddress::METADATA, &[("jid", offender), ("_next", REPORTS)]),
     );
     table
 }

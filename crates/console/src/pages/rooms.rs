@@ -2,8 +2,7 @@
 
 use serde_json::json;
 use stentor_admin::inputs::exact_address;
-use stentor_admin::operations::rooms;
-use stentor_admin::operations::{history, room_defaults, room_list};
+use stentor_admin::operations::{history, room_defaults, room_list, rooms};
 use stentor_admin::{FieldKind, Operation, OperationEntry, OperationResult, ResultPage};
 
 use super::ROOMS;
@@ -25,8 +24,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let (prefix, search) = if text.contains('@') { (text, "") } else { ("", text) };
     let domains = request.domains().await;
     let host = request.selected_domain(&domains);
-    request.caller.require_role(&room_list::List::METADATA)?;
-    let input = room_list::List {
+    request.caller.require_role(&room_list::ListRooms::METADATA)?;
+    let input = room_list::ListRooms {
         after: parse_optional("after", request.parameter("after"))?,
         host: parse_optional("host", host)?,
         prefix: parse_optional("prefix", prefix)?,
@@ -54,7 +53,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     let mut next = if has_more { entries.last().map(|last| last.jid.as_str()) } else { None };
     if let Some(last) = next {
         // The directory only knows that more rooms may follow.
-        let input = room_list::List { after: parse_optional("after", last)?, limit: Some(1), ..input };
+        let input = room_list::ListRooms { after: parse_optional("after", last)?, limit: Some(1), ..input };
         let rest = request.call(&input).await?;
         if rest.entries.is_empty() {
             next = None;
@@ -63,9 +62,11 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     table.pages = request.paging_links(next);
     let mut page = ConsolePage::new(ROOMS, "Rooms");
     page.set_actions([
-        Some(PageLink::new("Export CSV", export_url(&room_list::List::METADATA, &[("host", host)]))),
-        request.action("Settings of new rooms", &room_defaults::Set::METADATA, &[("host", host)]),
-        request.action("Create a room", &rooms::Create::METADATA, &[("_domain", host)]).map(PageLink::main),
+        Some(PageLink::new("Export CSV", export_url(&room_list::ListRooms::METADATA, &[("host", host)]))),
+        request.action("Settings of new rooms", &room_defaults::SetRoomDefaults::METADATA, &[("host", host)]),
+        request
+            .action("Create a room", &rooms::CreateChatRoom::METADATA, &[("_domain", host)])
+            .map(PageLink::main),
     ]);
     page.add(SearchForm {
         text: text.to_owned(),
@@ -85,7 +86,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
     let affiliate = |label, person: &str, affiliation: &str| {
         request.action(
             label,
-            &rooms::Affiliate::METADATA,
+            &rooms::SetRoomAffiliation::METADATA,
             &[("room", room), ("person", &exact_address(person)), ("affiliation", affiliation)],
         )
     };
@@ -105,12 +106,12 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
     ));
     page.set_actions([
         request
-            .action("Change the settings", &rooms::Config::METADATA, &[("room", room)])
+            .action("Change the settings", &rooms::ConfigureRoom::METADATA, &[("room", room)])
             .map(PageLink::main),
-        request.action("History", &history::History::METADATA, &[("room", room)]),
+        request.action("History", &history::ListRoomMessages::METADATA, &[("room", room)]),
         affiliate("Add a person", "", "member"),
-        request.action("Clear the history", &history::Clear::METADATA, &[("room", room)]),
-        request.action("Delete", &rooms::Destroy::METADATA, &[("room", room), ("_next", ROOMS)]),
+        request.action("Clear the history", &history::ClearRoomMessages::METADATA, &[("room", room)]),
+        request.action("Delete", &rooms::DestroyRoom::METADATA, &[("room", room), ("_next", ROOMS)]),
     ]);
     let mut occupants = TableCard::new("Occupants", &["Person", "Nickname"], "Nobody is in the room.");
     for jid in &details.occupants {
@@ -132,7 +133,7 @@ pub(super) async fn detail_page(request: &ConsoleRequest, room: &str) -> Operati
         );
     }
     let mut settings = TableCard::new("Settings", &["Setting", "Value"], "");
-    for field in OperationEntry::find(rooms::Config::METADATA.name)?
+    for field in OperationEntry::find(rooms::ConfigureRoom::METADATA.name)?
         .fields()
         .iter()
         .filter(|field| field.is_setting && field.kind != FieldKind::Secret)

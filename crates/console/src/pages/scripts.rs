@@ -9,7 +9,7 @@ use crate::request::ConsoleRequest;
 use crate::view::{ConsolePage, StatusTone, TableCard, TableCell};
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    let ScriptList { scripts } = request.call(&scripts::List {}).await?;
+    let ScriptList { scripts } = request.call(&scripts::ListScripts {}).await?;
     let mut page = ConsolePage::new(SCRIPTS, "Scripts");
     let columns = ["Script", "Calls", "Refusals", "Failures"];
     let mut table = TableCard::new("Since the server started", &columns, "No scripts are configured.");

@@ -16,7 +16,7 @@ fn link(domain: &str) -> TableCell {
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let mut page = ConsolePage::new(SERVERS, "Other servers");
-    let open = match request.call(&s2s::List {}).await {
+    let open = match request.call(&s2s::ListRemoteDomains {}).await {
         Err(error) if error.is_permanent => {
             page.add(NoticeBox::new(StatusTone::Plain, sentence(&error.message)));
             return Ok(page);
@@ -25,8 +25,8 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     };
     let overview = request.call(&overview::ShowOverview {}).await?;
     page.set_actions([
-        request.action("Check a server", &s2s::Check::METADATA, &[]).map(PageLink::main),
-        request.action("Block a server", &s2s_blocks::Block::METADATA, &[]),
+        request.action("Check a server", &s2s::CheckRemoteDomain::METADATA, &[]).map(PageLink::main),
+        request.action("Block a server", &s2s_blocks::BlockRemoteDomain::METADATA, &[]),
     ]);
     let mut unreachable = TableCard::new(
         "Unreachable",
@@ -34,14 +34,15 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
         "No connection attempt has failed in the last hour.",
     );
     for server in &overview.unreachable {
-        let retry = request.action("Try now", &s2s::Connect::METADATA, &[("domain", &server.domain)]);
+        let retry =
+            request.action("Try now", &s2s::ConnectToRemoteDomain::METADATA, &[("domain", &server.domain)]);
         unreachable.add(vec![link(&server.domain), TableCell::text(sentence(&server.reason))], [retry]);
     }
     page.add(unreachable);
     let title =
         overview.answered_by.map_or("Connections".to_owned(), |name| format!("Connections of {name}"));
     page.add(connections(&title, &open));
-    let blocks = request.call(&s2s_blocks::Blocked { address: None }).await?;
+    let blocks = request.call(&s2s_blocks::ListBlockedDomains { address: None }).await?;
     add_blocks(&mut page, request, &blocks);
     Ok(page)
 }
@@ -51,7 +52,7 @@ fn add_blocks(page: &mut ConsolePage, request: &ConsoleRequest, blocks: &Federat
     for domain in &blocks.servers {
         servers.add(
             vec![TableCell::text(domain), TableCell::text("an administrator")],
-            [request.action("Unblock", &s2s_blocks::Unblock::METADATA, &[("domain", domain)])],
+            [request.action("Unblock", &s2s_blocks::UnblockRemoteDomain::METADATA, &[("domain", domain)])],
         );
     }
     for domain in blocks.servers_in_settings.iter() {
@@ -80,10 +81,10 @@ pub(super) async fn detail_page(request: &ConsoleRequest, domain: &str) -> Opera
     let mut page = ConsolePage::new(SERVERS, domain);
     page.back = Some(PageLink::new("Other servers", SERVERS));
     page.set_actions([
-        action("Check", &s2s::Check::METADATA),
-        action("Connect now", &s2s::Connect::METADATA),
-        action("Close", &s2s::Close::METADATA),
-        action("Block", &s2s_blocks::Block::METADATA),
+        action("Check", &s2s::CheckRemoteDomain::METADATA),
+        action("Connect now", &s2s::ConnectToRemoteDomain::METADATA),
+        action("Close", &s2s::CloseRemoteDomain::METADATA),
+        action("Block", &s2s_blocks::BlockRemoteDomain::METADATA),
     ]);
     let mut links = TableCard::new(
         "Sending",

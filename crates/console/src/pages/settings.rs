@@ -9,7 +9,7 @@ use crate::view::{ConsolePage, PageLink, TableCard, TableCell};
 
 pub(super) async fn page(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let all = !request.parameter("all").is_empty();
-    let list = request.call(&process::Settings { all }).await?;
+    let list = request.call(&process::ListSettings { all }).await?;
     let mut table = TableCard::new("", &["Setting", "Value"], "");
     for SettingEntry { name, value, is_waiting } in list.entries {
         let note = if is_waiting {

@@ -11,9 +11,10 @@ use crate::request::{ConsoleRequest, parse_optional};
 use crate::view::{ConsolePage, NoticeBox, StatusTone, TableCard, TableCell};
 
 pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&sessions::List::METADATA)?;
+    request.caller.require_role(&sessions::ListSessions::METADATA)?;
     let after = parse_optional("after", request.parameter("after"))?;
-    let ResultPage { entries, has_more, .. } = request.call(&sessions::List { user: None, after }).await?;
+    let ResultPage { entries, has_more, .. } =
+        request.call(&sessions::ListSessions { user: None, after }).await?;
     let mut table = TableCard::new("", &["Account", "From", "Online for"], "No client is connected.");
     for session in &entries {
         let (account, resource) = session.jid.split_once('/').unwrap_or((&session.jid, ""));
@@ -26,12 +27,13 @@ pub(super) async fn sessions(request: &ConsoleRequest) -> OperationResult<Consol
             peer,
             TableCell::text(duration(session.age_seconds)),
         ];
-        table.add(cells, [request.action("End", &sessions::Kick::METADATA, &[("jid", &session.jid)])]);
+        table
+            .add(cells, [request.action("End", &sessions::KickSessions::METADATA, &[("jid", &session.jid)])]);
     }
     let last = if has_more { entries.last() } else { None };
     table.pages = request.paging_links(last.map(|last| last.jid.as_str()));
     let mut page = ConsolePage::new(SESSIONS, "Sessions");
-    page.set_actions([request.action("Announce", &announce::Announce::METADATA, &[])]);
+    page.set_actions([request.action("Announce", &announce::SendAnnouncement::METADATA, &[])]);
     page.add(with_people(request, table).await?);
     Ok(page)
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
-use stentor_admin::operations::backup::{Backup, Stream, write_backup};
-use stentor_admin::operations::store::{Check, StoreCheckReport};
+use stentor_admin::operations::backup::{StreamBackup, WriteBackup, write_backup};
+use stentor_admin::operations::store::{CheckStore, StoreCheckReport};
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_store::Store;
@@ -27,7 +27,7 @@ pub(super) fn run(source: &ConfigSource, path: &Path, output: &CliOutput) -> Res
         return with_progress(output, &|| count.load(Ordering::Relaxed), || print(origin, &count, output));
     }
     // The server may run in another folder, so the path must be absolute.
-    let backup = Backup { path: std::path::absolute(path)? };
+    let backup = WriteBackup { path: std::path::absolute(path)? };
     let size = || backup.path.metadata().map_or(0, |file| file.len());
     let report = with_progress(output, &size, || match origin {
         StoreAccess::Server(mut cli_session) => cli_session.call(&backup),
@@ -53,8 +53,8 @@ fn with_progress<T>(output: &CliOutput, bytes: &(dyn Fn() -> u64 + Sync), work: 
 
 /// Sets damaged blocks aside, so that the backup can read all others, and warns of each loss. If the check fails,
 /// the backup is still attempted: the server's version may lack this check.
-fn warn_of_damage(output: &CliOutput, check: impl FnOnce(&Check) -> Result<StoreCheckReport, CliError>) {
-    for damage in check(&Check { files_only: true }).into_iter().flat_map(|report| report.damage) {
+fn warn_of_damage(output: &CliOutput, check: impl FnOnce(&CheckStore) -> Result<StoreCheckReport, CliError>) {
+    for damage in check(&CheckStore { files_only: true }).into_iter().flat_map(|report| report.damage) {
         output.print_warning(&damage, None);
     }
 }
@@ -92,7 +92,7 @@ fn print(store_access: StoreAccess, count: &AtomicU64, output: &CliOutput) -> Re
         }),
         StoreAccess::Server(cli_session) => {
             let mut client = cli_session.connect()?;
-            client.call(&Stream::METADATA, serde_json::json!({}), &|_| {})?;
+            client.call(&StreamBackup::METADATA, serde_json::json!({}), &|_| {})?;
             copy(client.into_reader()?, out).map_err(|error| incomplete(&error))
         }
     }

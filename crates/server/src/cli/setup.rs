@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliOutput, CliSession};
-use stentor_admin::operations::certificates::{CertificateEntry, Renew, ShowCertificate};
+use stentor_admin::operations::certificates::{CertificateEntry, RenewCertificate, ShowCertificate};
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_config::Config;
 use stentor_files::text_reader;
@@ -275,7 +275,7 @@ fn wait_for_certificate(
     let started = Instant::now();
     let soon = || AdminContext::timestamp(AdminContext::now() + 2_000);
     if matches!(order_status(&cli_session.call(&show)?, &soon()), OrderStatus::Failed(_)) {
-        cli_session.call(&Renew { domain: domain.to_owned() })?;
+        cli_session.call(&RenewCertificate { domain: domain.to_owned() })?;
     }
     while started.elapsed() < SETUP_TIMEOUT {
         let entry = cli_session.call(&show)?;

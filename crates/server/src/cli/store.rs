@@ -1,7 +1,7 @@
 //! `stentor store check` and `copy-uploads`, and access to the store: through the running server, or directly if none runs.
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
-use stentor_admin::operations::store::Check;
+use stentor_admin::operations::store::CheckStore;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_http::{CopiedFiles, copy_to_bucket};
@@ -17,7 +17,7 @@ pub(super) enum StoreAccess {
 
 /// Checks the store. Damage is a failure.
 pub(super) fn check(source: &ConfigSource, output: &CliOutput) -> Result<(), CliError> {
-    let check = Check { files_only: false };
+    let check = CheckStore { files_only: false };
     let report = match store_access(source, output)? {
         StoreAccess::Server(mut cli_session) => cli_session.call(&check),
         StoreAccess::Store(config) => with_store(&config, |store| Ok(check.run_on(store)?)),

@@ -229,7 +229,7 @@ fn begin_import(server: &CheckedServer, source: &Path) {
 
 fn send(server: &CheckedServer, json: &Value) -> Value {
     cli_session(server)
-        .call(&transfer::Import { json: json.to_string(), written: None, is_continued: false })
+        .call(&transfer::StoreImportBatch { json: json.to_string(), written: None, is_continued: false })
         .unwrap()[0]
         .take()
 }
@@ -240,7 +240,7 @@ fn cli_session(server: &CheckedServer) -> CliSession {
 
 /// The result of `user.export`, which no command calls.
 pub(crate) fn exported(server: &CheckedServer, jid: &str) -> String {
-    let export: user_export::Export = serde_json::from_value(json!({ "jid": jid })).unwrap();
+    let export: user_export::ExportUser = serde_json::from_value(json!({ "jid": jid })).unwrap();
     cli_session(server).call(&export).unwrap().xml
 }
 
@@ -266,7 +266,7 @@ fn known(server: &CheckedServer) -> Vec<Value> {
     let mut cursor = json!({ "stage": 0 });
     while !cursor.is_null() {
         let json = json!({ "owners": ["example.org", cursor] }).to_string();
-        let page = cli_session(server).call(&transfer::QueryPrevious { json }).unwrap();
+        let page = cli_session(server).call(&transfer::QueryPreviousImport { json }).unwrap();
         all.extend(page[0].as_array().unwrap().iter().cloned());
         cursor = page[1].clone();
     }

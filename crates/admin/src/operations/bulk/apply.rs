@@ -146,8 +146,11 @@ async fn set_missing_name(
     let profile = context.profile_summary(jid).await?;
     let is_missing = profile.is_some_and(|profile| profile.full_name.is_none() && profile.nickname.is_none());
     if is_missing {
-        let change =
-            profiles::Change { jid: AccountJid(jid.clone()), name: Some(name.to_owned()), picture: None };
+        let change = profiles::ChangeProfile {
+            jid: AccountJid(jid.clone()),
+            name: Some(name.to_owned()),
+            picture: None,
+        };
         change.run(context, caller).await?;
     }
     Ok(is_missing)

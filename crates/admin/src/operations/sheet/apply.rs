@@ -96,8 +96,11 @@ impl SheetImport<'_> {
     async fn set_name(&self, person: &ListedPerson<'_>) -> OperationResult<()> {
         let name = if person.has_account() { person.new_name.clone() } else { person.name() };
         let Some(name) = name else { return Ok(()) };
-        let change =
-            |name| profiles::Change { jid: AccountJid(person.jid.clone()), name: Some(name), picture: None };
+        let change = |name| profiles::ChangeProfile {
+            jid: AccountJid(person.jid.clone()),
+            name: Some(name),
+            picture: None,
+        };
         // A new name replaces only the nickname if that differs from the full name. An empty one removes both.
         let state = person.current.map(|current| &current.state);
         if matches!(state, Some(PersonState::Account { has_own_nickname: true, .. })) {
@@ -193,7 +196,7 @@ impl SheetImport<'_> {
             self.report_progress("disabling", index, CONCURRENT_SHEET_CHANGES_MAX, accounts.len());
             let mut requests = Vec::new();
             for jid in batch {
-                let disable = users::Disable {
+                let disable = users::DisableUser {
                     jid: jid.clone(),
                     cause: Some(DisableCause::Left),
                     reason: None,

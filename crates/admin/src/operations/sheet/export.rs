@@ -20,7 +20,7 @@ use crate::{
 /// their links have expired.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Export {
+pub struct ExportSheet {
     /// The domain [default: the first domain]
     #[arg(long)]
     pub host: Option<DomainInput>,
@@ -33,7 +33,7 @@ pub struct SheetExport {
     pub csv: String,
 }
 
-impl Operation for Export {
+impl Operation for ExportSheet {
     // It reveals names, so it needs the role of `profile show`.
     const METADATA: OperationMetadata =
         OperationMetadata::new("sheet.export", AdminRole::Moderate, OperationEffect::Discloses)

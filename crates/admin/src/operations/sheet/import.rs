@@ -30,7 +30,7 @@ pub const DEFAULT_DAYS: u16 = 30;
 /// Nothing changes until you repeat the import with the code of its preview.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Import {
+pub struct ImportSheet {
     /// The CSV file
     #[schemars(example = &"Name,Groups\nJuliet Capulet,Class 5a\n")]
     pub file: TextFile,
@@ -65,7 +65,7 @@ fn days() -> u16 {
     DEFAULT_DAYS
 }
 
-impl Operation for Import {
+impl Operation for ImportSheet {
     const METADATA: OperationMetadata =
         OperationMetadata::new("sheet.import", AdminRole::Administer, OperationEffect::Changes)
             .long_running()

@@ -13,6 +13,6 @@ mod preview;
 mod report;
 mod rows;
 
-pub use export::{Export, SheetExport};
-pub use import::{DEFAULT_DAYS, Import};
+pub use export::{ExportSheet, SheetExport};
+pub use import::{DEFAULT_DAYS, ImportSheet};
 pub use report::{SheetMove, SheetNewcomer, SheetPerson, SheetRename, SheetReport};

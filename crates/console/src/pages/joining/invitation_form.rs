@@ -6,7 +6,7 @@ use stentor_admin::inputs::{AccountJid, GroupJid};
 use stentor_admin::names::sort_key;
 use stentor_admin::operations::group_list::{self, GroupEntry};
 use stentor_admin::operations::groups;
-use stentor_admin::operations::invitations::{self, InvitationDetails, Invite};
+use stentor_admin::operations::invitations::{self, InvitationDetails, InvitePerson};
 use stentor_admin::{AdminRole, CallerIdentity, ControlError, Operation, OperationResult, qr};
 
 use super::{DomainChoice, FormResponse, error_notice, parse_days};
@@ -76,11 +76,15 @@ pub(super) async fn page(
 /// All groups of a domain to which the person may invite, in the order of their names.
 async fn joinable_groups(request: &ConsoleRequest, host: &str) -> OperationResult<Vec<GroupEntry>> {
     let mut joinable = Vec::new();
-    if !request.may_call(&groups::Add::METADATA) {
+    if !request.may_call(&groups::AddGroupMembers::METADATA) {
         return Ok(joinable);
     }
-    let mut input =
-        group_list::List { host: parse_optional("host", host)?, prefix: None, limit: None, after: None };
+    let mut input = group_list::ListGroups {
+        host: parse_optional("host", host)?,
+        prefix: None,
+        limit: None,
+        after: None,
+    };
     loop {
         let page = request.call(&input).await?;
         input.after = page.entries.last().and_then(|last| last.group.parse().ok());
@@ -120,7 +124,7 @@ async fn invite(request: &ConsoleRequest, values: &FormValues) -> OperationResul
     let host = DomainChoice::load(request, values).await.chosen;
     let text = |name: &str| Some(values.get(name).trim()).filter(|text| !text.is_empty()).map(str::to_owned);
     let groups: Result<Vec<GroupJid>, _> = values.all("groups").lines().map(str::parse).collect();
-    let input = Invite {
+    let input = InvitePerson {
         contact: text("contact").map(|typed| parse_contact(&typed, &host)).transpose()?,
         host: parse_optional("host", &host)?,
         name: text("name"),

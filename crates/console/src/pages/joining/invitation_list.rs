@@ -15,9 +15,9 @@ use crate::request::{ConsoleRequest, parse_optional};
 use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell};
 
 pub(crate) async fn invitation_list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
-    request.caller.require_role(&invitation_list::List::METADATA)?;
+    request.caller.require_role(&invitation_list::ListInvitations::METADATA)?;
     let domain = request.parameter("domain");
-    let input = invitation_list::List {
+    let input = invitation_list::ListInvitations {
         host: parse_optional("host", domain)?,
         contact: None,
         expired: true,
@@ -64,9 +64,9 @@ pub(crate) async fn invitation_list(request: &ConsoleRequest) -> OperationResult
         "Invitations that have not been used yet. People from a spreadsheet stay here until you delete them, and their slips can be printed again or renewed.".to_owned();
     let host = [("host", domain)];
     page.set_actions([
-        request.action("Welcome message", &welcome::Change::METADATA, &host),
+        request.action("Welcome message", &welcome::ChangeWelcomeMessage::METADATA, &host),
         slips_link(request, domain),
-        request.action("Invite somebody", &invitations::Invite::METADATA, &host).map(PageLink::main),
+        request.action("Invite somebody", &invitations::InvitePerson::METADATA, &host).map(PageLink::main),
     ]);
     page.add(with_people(request, table).await?);
     Ok(page)
@@ -79,14 +79,19 @@ fn buttons(
     label: &str,
     renewable: Option<&String>,
 ) -> [Option<PageLink>; 2] {
-    let renew = renewable.filter(|_| request.may_call(&groups::Add::METADATA)).and_then(|address| {
-        let (name, host) = address.split_once('@')?;
-        let values = [("host", host), ("name", name), (RENEW_FIELD, "true"), (LABEL_PARAMETER, label)];
-        request.action("Renew", &invitations::Invite::METADATA, &values)
-    });
+    let renew =
+        renewable.filter(|_| request.may_call(&groups::AddGroupMembers::METADATA)).and_then(|address| {
+            let (name, host) = address.split_once('@')?;
+            let values = [("host", host), ("name", name), (RENEW_FIELD, "true"), (LABEL_PARAMETER, label)];
+            request.action("Renew", &invitations::InvitePerson::METADATA, &values)
+        });
     [
         renew,
-        request.action("Delete", &invitation_list::Revoke::METADATA, &[("id", id), (LABEL_PARAMETER, label)]),
+        request.action(
+            "Delete",
+            &invitation_list::RevokeInvitation::METADATA,
+            &[("id", id), (LABEL_PARAMETER, label)],
+        ),
     ]
 }
 

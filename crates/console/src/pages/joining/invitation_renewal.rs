@@ -3,7 +3,7 @@
 use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::OperationResult;
-use stentor_admin::operations::invitations::{self, InvitationDetails, Invite};
+use stentor_admin::operations::invitations::{self, InvitationDetails, InvitePerson};
 use stentor_admin::operations::sheet;
 
 use super::invitation_deletion::LABEL_PARAMETER;
@@ -55,7 +55,7 @@ pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> For
 }
 
 async fn renew(request: &ConsoleRequest, values: &FormValues) -> OperationResult<InvitationDetails> {
-    let input = Invite {
+    let input = InvitePerson {
         contact: None,
         host: parse_optional("host", values.get("host"))?,
         name: Some(values.get("name").to_owned()),

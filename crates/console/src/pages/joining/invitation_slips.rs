@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use actix_web::web;
 use askama::Template;
 use stentor_admin::names::sort_key;
-use stentor_admin::operations::invitation_links::{InvitationLink, Links};
+use stentor_admin::operations::invitation_links::{InvitationLink, ListInvitationLinks};
 use stentor_admin::{ControlError, OperationResult, qr};
 
 use super::DomainChoice;
@@ -70,7 +70,7 @@ pub(super) async fn page(request: &ConsoleRequest, may_run: bool) -> OperationRe
 }
 
 async fn all_links(request: &ConsoleRequest, host: &str) -> OperationResult<Vec<InvitationLink>> {
-    let mut input = Links { host: parse_optional("host", host)?, after: None };
+    let mut input = ListInvitationLinks { host: parse_optional("host", host)?, after: None };
     let mut links = Vec::new();
     loop {
         let page = request.call(&input).await?;

@@ -12,7 +12,7 @@ mod sheet_form;
 mod sheet_preview;
 
 use actix_web::http::StatusCode;
-use stentor_admin::operations::invitation_list::Revoke;
+use stentor_admin::operations::invitation_list::RevokeInvitation;
 use stentor_admin::operations::{invitation_links, invitations, sheet};
 use stentor_admin::{ControlError, Operation, OperationEntry, OperationResult};
 
@@ -26,10 +26,10 @@ use crate::view::{ConsolePage, NoticeBox, PageLink, StatusTone, address};
 use crate::wording::error_text;
 use invitation_renewal::RENEW_FIELD;
 
-const INVITE: &str = invitations::Invite::METADATA.name;
-const REVOKE: &str = Revoke::METADATA.name;
-const LINKS: &str = invitation_links::Links::METADATA.name;
-const IMPORT: &str = sheet::Import::METADATA.name;
+const INVITE: &str = invitations::InvitePerson::METADATA.name;
+const REVOKE: &str = RevokeInvitation::METADATA.name;
+const LINKS: &str = invitation_links::ListInvitationLinks::METADATA.name;
+const IMPORT: &str = sheet::ImportSheet::METADATA.name;
 
 /// The page with the form of an operation. `None` if its form is generated. Without `may_run`, it discloses nothing.
 pub(crate) async fn show_form(
@@ -91,7 +91,9 @@ impl DomainChoice {
 /// The button that leads to the printable invitations of a domain. `None` if the person may not see them.
 fn slips_link(request: &ConsoleRequest, host: &str) -> Option<PageLink> {
     let href = address(&format!("/console/do/{LINKS}"), &[("host", host)]);
-    request.may_call(&invitation_links::Links::METADATA).then(|| PageLink::new("Print invitations", href))
+    request
+        .may_call(&invitation_links::ListInvitationLinks::METADATA)
+        .then(|| PageLink::new("Print invitations", href))
 }
 
 /// Reads the field `days`. An empty one has this default.

@@ -39,9 +39,9 @@ async fn page(request: &ConsoleRequest, values: &FormValues, notice: Option<Noti
         "Export the list of people, edit it in a spreadsheet, and import it again. You see every change \
                   before it is made."
             .to_owned();
-    let export = export_url(&sheet::Export::METADATA, &[("host", &domains.chosen)]);
+    let export = export_url(&sheet::ExportSheet::METADATA, &[("host", &domains.chosen)]);
     page.set_actions([slips_link(request, &domains.chosen), Some(PageLink::new("Export the list", export))]);
-    if request.may_call(&sheet::Import::METADATA) {
+    if request.may_call(&sheet::ImportSheet::METADATA) {
         page.add(form(request, domains, values, notice));
     }
     page
@@ -83,7 +83,7 @@ pub(super) async fn submit(request: &ConsoleRequest, values: &FormValues) -> For
 }
 
 async fn import(request: &ConsoleRequest, values: &FormValues) -> OperationResult<SheetReport> {
-    let input = sheet::Import {
+    let input = sheet::ImportSheet {
         file: TextFile { text: values.get("file").to_owned(), ..TextFile::default() },
         host: parse_optional("host", values.get("host"))?,
         disable_missing: values.get("disable_missing") == "true",

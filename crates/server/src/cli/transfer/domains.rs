@@ -8,7 +8,9 @@ use std::sync::Arc;
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::inputs::DomainInput;
-use stentor_admin::operations::transfer::{Describe, DomainImportSettings, RecordKeyless};
+use stentor_admin::operations::transfer::{
+    DescribeImportDomain, DomainImportSettings, RecordKeylessAccounts,
+};
 use stentor_entities::DryRun;
 use stentor_entity_core::{ArchiveRetention, HostProfile, Hosts, UserLimits};
 use stentor_transfer::{TransferCredentials, TransferOwner};
@@ -142,7 +144,8 @@ impl SourceDomains {
     pub(super) fn add(&mut self, owner: &TransferOwner, cli_session: &CliSession) -> Result<(), CliError> {
         let role = domain_role(owner);
         let Entry::Vacant(vacant) = self.0.entry((role, owner.domain().to_owned())) else { return Ok(()) };
-        let facts = call(cli_session, &Describe { domain: DomainInput(owner.domain().to_owned()) })?;
+        let facts =
+            call(cli_session, &DescribeImportDomain { domain: DomainInput(owner.domain().to_owned()) })?;
         let archive = facts.archive_days.map_or(ArchiveRetention::Off, |days| {
             if days == 0 { ArchiveRetention::Forever } else { ArchiveRetention::Days(days) }
         });
@@ -216,7 +219,7 @@ impl SourceDomains {
             let mechanisms =
                 Vec::from_iter(domain.missing_hashes.lock().iter().map(|hash| format!("SCRAM-{hash}")));
             if domain.facts.adapts_mechanisms && !mechanisms.is_empty() {
-                call(cli_session, &RecordKeyless { domain: DomainInput(name.clone()), mechanisms })?;
+                call(cli_session, &RecordKeylessAccounts { domain: DomainInput(name.clone()), mechanisms })?;
             }
         }
         Ok(())

@@ -101,10 +101,11 @@ fn export(
 ) -> Result<TransferSummary, TransferAbortError> {
     let ExportArguments { address, reader: export_format, .. } = arguments;
     let domain = DomainInput(address.domain().to_owned());
-    let has_files = call(cli_session, &transfer::Describe { domain: domain.clone() })?.file_days.is_some();
+    let has_files =
+        call(cli_session, &transfer::DescribeImportDomain { domain: domain.clone() })?.file_days.is_some();
     let ticker = ProgressTicker::new(cli_session.output);
     let unaudited_address = Some(address.to_string());
-    let mut list = user_trash::Deleted { search: None, host: None, limit: None, after: None };
+    let mut list = user_trash::ListDeletedUsers { search: None, host: None, limit: None, after: None };
     let deleted = cli_session.fetch_all_cursor_pages(&mut list, |list| &mut list.after)?;
     let mut run = ExportRun {
         cli_session,
@@ -168,7 +169,7 @@ impl ExportRun<'_> {
     fn export_domain(&mut self, domain: &DomainInput) -> Result<(), TransferAbortError> {
         self.export_owner(&TransferOwner::Host(domain.to_string()))?;
         self.export_deleted_names(domain)?;
-        let mut accounts: user_list::List =
+        let mut accounts: user_list::ListUsers =
             serde_json::from_value(json!({ "host": domain })).map_err(|_| unexpected())?;
         loop {
             let page = call(self.cli_session, &accounts)?;
@@ -181,14 +182,14 @@ impl ExportRun<'_> {
             }
         }
         let mut groups =
-            group_list::List { host: Some(domain.clone()), prefix: None, limit: None, after: None };
+            group_list::ListGroups { host: Some(domain.clone()), prefix: None, limit: None, after: None };
         for entry in self
             .cli_session
             .fetch_all_pages(&mut groups, |list, last| list.after = last.group.parse().ok())?
         {
             self.export_owner(&TransferOwner::Group(entry.group))?;
         }
-        let list = |is_nodes| transfer_export::ListOwners {
+        let list = |is_nodes| transfer_export::ListExportOwners {
             domain: domain.clone(),
             is_nodes,
             after: None,
@@ -211,7 +212,10 @@ impl ExportRun<'_> {
     }
 
     /// Exports all rooms or nodes that `request` lists, page by page.
-    fn export_listed(&mut self, mut request: transfer_export::ListOwners) -> Result<(), TransferAbortError> {
+    fn export_listed(
+        &mut self,
+        mut request: transfer_export::ListExportOwners,
+    ) -> Result<(), TransferAbortError> {
         while let owners = call_json::<Vec<TransferOwner>>(self.cli_session, &request)?
             && let Some(TransferOwner::Room(last) | TransferOwner::Node { name: last, .. }) = owners.last()
         {
@@ -228,7 +232,8 @@ impl ExportRun<'_> {
     fn export_person(&mut self, person: &BareJid, account: &TransferOwner) -> Result<(), TransferAbortError> {
         let mut export = PersonExport::new(person);
         while let Some(request) = export.next_request() {
-            let request = transfer_export::Export { begins: self.unaudited_address.take(), ..request };
+            let request =
+                transfer_export::ReadExportPage { begins: self.unaudited_address.take(), ..request };
             let (owner, page) = export.advance(call(self.cli_session, &request)?).map_err(CliError::from)?;
             self.add_page(&owner, page)?;
         }
@@ -240,7 +245,7 @@ impl ExportRun<'_> {
         while let Some(cursor) = next {
             let json = json!((owner, cursor)).to_string();
             let request =
-                transfer_export::Export { json, begins: self.unaudited_address.take(), person: None };
+                transfer_export::ReadExportPage { json, begins: self.unaudited_address.take(), person: None };
             let mut page: ExportPage = call_json(self.cli_session, &request)?;
             next = page.next.take();
             self.add_page(owner, page)?;

@@ -103,7 +103,8 @@ impl<'a> ImportRun<'a> {
     /// Erases again the people whom the source still has, since other people's data may have brought theirs back.
     pub(super) fn repeat_erasures(&self) -> Result<(), CliError> {
         for person in std::mem::take(&mut *self.erased.lock()) {
-            let erasure = users::Remove { everywhere: true, ..users::Remove::account(AccountJid(person)) };
+            let erasure =
+                users::RemoveUser { everywhere: true, ..users::RemoveUser::account(AccountJid(person)) };
             call(self.cli_session, &erasure)?;
         }
         Ok(())
@@ -309,7 +310,7 @@ impl<'a> ImportRun<'a> {
         };
         let json = serde_json::to_string(&(owner, sent)).unwrap_or_default();
         let is_continued = self.is_dry_run || !self.begins_audit_entry(owner, domain);
-        match call_json(self.cli_session, &transfer::Import { json, written, is_continued })? {
+        match call_json(self.cli_session, &transfer::StoreImportBatch { json, written, is_continued })? {
             (ImportProgress::Stored(stored), _)
                 if !self.is_dry_run && (batch.is_last || stored <= batch.from) =>
             {

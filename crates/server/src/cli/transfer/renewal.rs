@@ -32,7 +32,10 @@ pub(super) struct ServerImportHistory<'a>(pub &'a CliSession);
 
 impl ServerImportHistory<'_> {
     fn query<T: DeserializeOwned>(&self, query: &ImportQuery) -> Result<T, CliError> {
-        call_json(self.0, &transfer::QueryPrevious { json: serde_json::to_string(query).unwrap_or_default() })
+        call_json(
+            self.0,
+            &transfer::QueryPreviousImport { json: serde_json::to_string(query).unwrap_or_default() },
+        )
     }
 }
 

@@ -82,7 +82,7 @@ pub(super) fn request_file(
     cli_session: &CliSession,
     request: &FileRequest,
 ) -> Result<FileResponse, CliError> {
-    call_json(cli_session, &transfer::File { json: json!(request).to_string(), is_continued: true })
+    call_json(cli_session, &transfer::TransferFile { json: json!(request).to_string(), is_continued: true })
 }
 
 /// The error for a response that does not match the request.
