@@ -13,7 +13,7 @@ use stentor_xmpp::BareJid;
 use tokio::time::timeout;
 
 use crate::limits::{AUDIT_ADDRESSES_MAX, AUDIT_TEXT_CHARS_MAX, AUDIT_WRITE_TIMEOUT};
-use crate::operations::{user_trash, users};
+use crate::operations::people::{user_trash, users};
 use crate::registry::VERSION;
 use crate::target::AuditedDomain;
 use crate::{

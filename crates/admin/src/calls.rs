@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 
 use crate::inputs::AccountJid;
 use crate::limits::TRANSFER_ACCESS_CHECK_INTERVAL;
-use crate::operations::user_trash::TrashUsers;
+use crate::operations::people::user_trash::TrashUsers;
 use crate::submit::{IdempotentRequest, set_default_idempotency_key};
 use crate::{AdminContext, Caller, ControlError, ControlErrorKind, OperationEntry, OperationResult, ad_hoc};
 

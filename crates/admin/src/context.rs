@@ -13,8 +13,8 @@ use stentor_runtime::cluster::ClusterHandle;
 use tokio::sync::watch;
 
 use crate::inputs::DomainInput;
-use crate::operations::process::LogWarning;
-use crate::operations::server::ReloadReport;
+use crate::operations::server::process::LogWarning;
+use crate::operations::server::status::ReloadReport;
 use crate::{Caller, ControlError, OperationResult};
 
 /// The phases in the life of a server.

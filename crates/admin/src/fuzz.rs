@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::limits::{INPUT_VALUES_MAX, TABLE_ROWS_MAX};
-use crate::operations::account_sheet::{AccountSheet, SheetKind};
+use crate::operations::shared::account_sheet::{AccountSheet, SheetKind};
 use crate::{OPERATIONS, json};
 
 /// An accepted API body is flat and within the limit. Each operation accepts it, or returns an error.

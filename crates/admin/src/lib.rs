@@ -14,11 +14,20 @@
 //!
 //! | folder | subject |
 //! |---|---|
-//! | `operations/` | the table of operations, with a file for each group (`docs/decisions/0029-operations.md`) |
-//! | `operations/bulk/` | the checks, steps and report of `user bulk` |
-//! | `operations/erasure/` | the erasure of a person from rooms, other accounts, nodes and files |
-//! | `operations/member_plan/` | the steps and warnings of each change of the members of groups |
-//! | `operations/sheet/` | a spreadsheet as the list of a domain's people |
+//! | `operations/` | the table of operations, with a folder for each heading of the help (`docs/decisions/0029-operations.md`) |
+//! | `operations/server/` | the server and the cluster |
+//! | `operations/people/` | accounts, groups, invitations, contacts, devices and sessions |
+//! | `operations/people/bulk/` | the checks, steps and report of `user bulk` |
+//! | `operations/people/erasure/` | the erasure of a person from rooms, other accounts, nodes and files |
+//! | `operations/people/sheet/` | a spreadsheet as the list of a domain's people |
+//! | `operations/messages/` | rooms, archives, chats and files |
+//! | `operations/moderation/` | reports, traces and the audit log |
+//! | `operations/domains/` | domains, certificates and other servers |
+//! | `operations/access/` | roles, tokens and links to the console |
+//! | `operations/programs/` | what backends and scripts use |
+//! | `operations/data/` | backups, import and export |
+//! | `operations/shared/` | what several operations share, which imports none of them |
+//! | `operations/shared/member_plan/` | the steps and warnings of each change of the members of groups |
 //! | `inputs/` | the types of the operations' fields |
 //! | `cli/` | the commands, which are derived from the table |
 //! | `socket/` | the control socket, through which the commands reach the server |

@@ -7,8 +7,8 @@ use actix_web::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, X_CONTENT_TYPE
 use actix_web::{HttpResponse, HttpResponseBuilder, web};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
-use stentor_admin::operations::user_export::{self, AccountExport};
-use stentor_admin::operations::{profiles, sheet, user_list};
+use stentor_admin::operations::people::user_export::{self, AccountExport};
+use stentor_admin::operations::people::{profiles, sheet, user_list};
 use stentor_admin::spreadsheet::{BYTE_ORDER_MARK, csv_lines};
 use stentor_admin::{
     ControlError, Operation, OperationEffect, OperationEntry, OperationMetadata, OperationResult,

@@ -5,8 +5,8 @@ use std::collections::{HashMap, HashSet};
 use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::names::equality_key;
-use stentor_admin::operations::group_list::GroupEntry;
-use stentor_admin::operations::group_moves::MoveAllGroupMembers;
+use stentor_admin::operations::people::group_list::GroupEntry;
+use stentor_admin::operations::people::group_moves::MoveAllGroupMembers;
 use stentor_admin::{ControlError, ControlErrorKind, Operation, OperationEntry, OperationResult};
 
 use crate::custom_output;

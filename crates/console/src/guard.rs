@@ -6,7 +6,7 @@ use actix_web::rt::time::timeout;
 use actix_web::{HttpRequest, HttpResponse, web};
 use data_encoding::BASE64URL_NOPAD;
 use stentor_admin::listener::TransportSecurity;
-use stentor_admin::operations::{sheet, user_export};
+use stentor_admin::operations::people::{sheet, user_export};
 use stentor_admin::{
     AdminContext, Caller, ControlError, Operation, OperationEntry, OperationResult, read_body,
 };

@@ -1,8 +1,8 @@
 //! The fields of a form as people see them: with labels, with things to pick, and without the need to type a domain.
 
-use stentor_admin::operations::group_batches::ChangeGroups;
-use stentor_admin::operations::group_list::{self, GroupEntry};
-use stentor_admin::operations::user_list;
+use stentor_admin::operations::people::group_batches::ChangeGroups;
+use stentor_admin::operations::people::group_list::{self, GroupEntry};
+use stentor_admin::operations::people::user_list;
 use stentor_admin::{FieldKind, InputField, Operation, OperationEntry, OperationResult};
 
 use crate::edits::CurrentValues;

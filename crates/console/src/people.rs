@@ -7,7 +7,7 @@ use actix_web::http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
 use data_encoding::BASE64;
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::limits::CONTROL_PAGE_ENTRIES_MAX;
-use stentor_admin::operations::profiles::{self, ProfileEntry, image_type};
+use stentor_admin::operations::people::profiles::{self, ProfileEntry, image_type};
 use stentor_admin::{ControlError, Operation, OperationResult};
 
 use crate::pages::accounts;

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use stentor_admin::inputs::AccountJid;
 use stentor_admin::limits::INPUT_BYTES_MAX;
-use stentor_admin::operations::domains;
+use stentor_admin::operations::domains::hosted;
 use stentor_admin::{
     AdminContext, Caller, ControlError, ControlErrorKind, Operation, OperationEffect, OperationEntry,
     OperationMetadata, OperationResult, PasswordOrigin,
@@ -132,7 +132,7 @@ impl ConsoleRequest {
 
     /// The first page of the domains that the person may see, the first host first.
     pub(crate) async fn domains(&self) -> Vec<String> {
-        let list = self.call(&domains::ListDomains { after: None }).await;
+        let list = self.call(&hosted::ListDomains { after: None }).await;
         let mut domains: Vec<_> =
             list.into_iter().flat_map(|list| list.entries).map(|entry| entry.domain).collect();
         let first = self.context.first_host();

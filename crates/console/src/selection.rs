@@ -4,7 +4,7 @@
 //! changes exactly the accounts that it has shown.
 
 use stentor_admin::limits::SELECTED_ACCOUNTS_MAX;
-use stentor_admin::operations::{group_moves, user_selection, user_trash};
+use stentor_admin::operations::people::{group_moves, user_selection, user_trash};
 use stentor_admin::{
     ControlError, InputField, Operation, OperationEntry, OperationMetadata, OperationResult,
 };

@@ -2,9 +2,9 @@
 //! The fields that name these things are then hidden.
 
 use stentor_admin::inputs::{AccountJid, DisableCause};
-use stentor_admin::operations::{
-    history, owned_rooms, report_details, reports as report_list, user_selection,
-};
+use stentor_admin::operations::messages::history;
+use stentor_admin::operations::moderation::{report_details, reports as report_list};
+use stentor_admin::operations::people::{owned_rooms, user_selection};
 use stentor_admin::{OperationEntry, OperationResult};
 
 use crate::custom_output::message_table;

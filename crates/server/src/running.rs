@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stentor_admin::backups::BackupScheduler;
-use stentor_admin::operations::process::LogWarning;
-use stentor_admin::operations::server::ReloadReport;
+use stentor_admin::operations::server::process::LogWarning;
+use stentor_admin::operations::server::status::ReloadReport;
 use stentor_admin::{CallerQuotas, ControlError, OperationResult, ProcessControl, ServerPhase};
 use stentor_config::{Config, ConfigDiff, settings_digest};
 use stentor_entity_core::{HostRules, Hosts};

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::manifest::error_at;
 use crate::limits::BACKUP_RESERVE_INODES;
-use crate::operations::backup::SyncingWriter;
+use crate::operations::data::backup::SyncingWriter;
 
 /// Decides whether a backup may write this many more bytes.
 pub(super) type WriteGuard<'a> = &'a dyn Fn(u64) -> io::Result<()>;

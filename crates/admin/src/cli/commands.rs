@@ -6,7 +6,8 @@ use super::confirmation::{ConfirmationTerminal, given_arguments};
 use super::vocabulary::{EXAMPLES, RENAMED, command_path};
 use super::{CliError, CliErrorKind, CliSession};
 use crate::inputs::TypedAddress;
-use crate::operations::{GROUPS, user_list};
+use crate::operations::GROUPS;
+use crate::operations::people::user_list;
 use crate::{OPERATIONS, OperationEffect, OperationEntry};
 
 const YES: &str = "yes";

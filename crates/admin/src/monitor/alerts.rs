@@ -10,8 +10,9 @@ use tokio::task::spawn_blocking;
 use super::crashes;
 use super::sampler::{CounterSnapshot, bucket_deltas, percentile};
 use crate::limits::{COMMIT_SECONDS_MAX, FREE_BYTES_ENOUGH, FREE_PERCENT_MIN};
-use crate::operations::server::UploadStatus;
-use crate::operations::{components, reports, webhooks};
+use crate::operations::moderation::reports;
+use crate::operations::programs::{components, webhooks};
+use crate::operations::server::status::UploadStatus;
 use crate::{AdminContext, OperationResult, backups};
 
 /// The checks of the parts in this crate.

@@ -32,7 +32,7 @@ pub use stentor_jobs::health::{AlertSubject, HealthAlert};
 
 use crate::AdminContext;
 use crate::limits::{METRICS_STORE_ALERTS_TTL, SAMPLE_INTERVAL, SAMPLES_MAX, SAMPLES_PER_ALERT_CHECK};
-use crate::operations::scripts::ScriptEntry;
+use crate::operations::programs::scripts::ScriptEntry;
 
 /// The recent history of this process. Recording starts on first use, so a server that nobody watches does no such work.
 pub struct HealthMonitor {

@@ -20,7 +20,8 @@ use super::plan::{ReplayStep, RestorePlan};
 use crate::audit::{AuditedOutput, PendingAudit};
 use crate::inputs::AccountJid;
 use crate::limits::{REPLAY_RETRY_DELAY, REVOCATION_RETRY_DELAY, WALK_PAGE_SIZE};
-use crate::operations::{files, rooms, users};
+use crate::operations::messages::{files, rooms};
+use crate::operations::people::users;
 use crate::registry::{VERSION, decode};
 use crate::{
     AdminContext, AdminRole, Caller, ControlError, ControlErrorKind, Operation, OperationEffect,

@@ -25,7 +25,7 @@ use crate::limits::{
     CONTROL_CONNECTIONS_MAX, CONTROL_IDLE_TIMEOUT, CONTROL_LINGER_TIMEOUT, CONTROL_REQUEST_BYTES_MAX,
     PROGRESS_INTERVAL,
 };
-use crate::operations::backup::StreamBackup;
+use crate::operations::data::backup::StreamBackup;
 use crate::{Caller, ControlError, ControlErrorKind, Operation, OperationResult};
 
 /// The future result of a control request.

@@ -9,7 +9,7 @@ use stentor_store::Store;
 use tokio::sync::watch;
 
 use super::{ControlFuture, ControlHandler};
-use crate::operations::server::StopServer;
+use crate::operations::server::status::StopServer;
 use crate::{AdminContext, Caller, ControlError, Operation, OperationResult, ServerPhase};
 
 /// The handler of the control socket, both during startup and once the server is running.

@@ -14,8 +14,8 @@ use stentor_entity_core::HostRules;
 use stentor_entity_core::account_model::{DisableCause, DisabledRecord, Disabling};
 use stentor_store::RestoreError;
 
-use crate::operations::ban::BanAddress;
-use crate::operations::users::RemoveUser;
+use crate::operations::people::ban::BanAddress;
+use crate::operations::people::users::RemoveUser;
 use sanctions::{AuditedCall, StoredSanctions};
 
 /// The sanctions in a later backup, which an earlier one is compared with.

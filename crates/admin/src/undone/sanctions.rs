@@ -16,7 +16,7 @@ use stentor_store::{OwnedRow, RestoreError, StoredRow, read_export};
 
 use crate::Operation;
 use crate::audit::{AuditOutcome, AuditRecord};
-use crate::operations::{ban, users};
+use crate::operations::people::{ban, users};
 
 /// A call of an operation in the audit log.
 pub(super) struct AuditedCall {

@@ -12,7 +12,7 @@ use stentor_jobs::Job;
 use stentor_jobs::health::HealthAlert;
 
 use crate::limits::{CONVERSION_POLL_INTERVAL, CONVERSION_RETRY_DELAY};
-use crate::operations::former_memberships::make_dormant;
+use crate::operations::shared::former_memberships::make_dormant;
 use crate::walk::{EntityWalk, WalkTarget};
 use crate::{AdminContext, ControlError, OperationResult};
 

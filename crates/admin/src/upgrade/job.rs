@@ -6,7 +6,7 @@ use stentor_engine::FormatLevel;
 use stentor_jobs::Job;
 
 use crate::limits::{BACKUP_RETRY_DELAY, UPGRADE_FINISH_DELAY, UPGRADE_POLL_INTERVAL};
-use crate::operations::upgrade::FinishUpgrade;
+use crate::operations::server::upgrade::FinishUpgrade;
 use crate::{AdminContext, AdminRole, Caller, CallerIdentity, ControlError, OperationResult};
 
 impl AdminContext {

@@ -6,11 +6,11 @@ use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::inputs::{AccountJid, PasswordInput};
-use stentor_admin::operations::devices::{self, DeviceEntry};
-use stentor_admin::operations::invitations::{self, InvitationDetails};
-use stentor_admin::operations::profiles::{self, AccountProfile};
-use stentor_admin::operations::user_export::{self, AccountExport};
-use stentor_admin::operations::{invitation_list, user_trash, users};
+use stentor_admin::operations::people::devices::{self, DeviceEntry};
+use stentor_admin::operations::people::invitations::{self, InvitationDetails};
+use stentor_admin::operations::people::profiles::{self, AccountProfile};
+use stentor_admin::operations::people::user_export::{self, AccountExport};
+use stentor_admin::operations::people::{invitation_list, user_trash, users};
 use stentor_admin::{AdminContext, Caller, Operation, OperationResult, PasswordOrigin, SelfRemovalError, qr};
 use stentor_http::{PageLanguage, PageLayout};
 

@@ -1,9 +1,9 @@
 //! The pages for tokens, administrators' accounts, and the audit log.
 
 use stentor_admin::cli::command_name;
-use stentor_admin::operations::administrators::{self, AdministratorEntry};
-use stentor_admin::operations::audit::{self, AuditEntry};
-use stentor_admin::operations::tokens;
+use stentor_admin::operations::access::administrators::{self, AdministratorEntry};
+use stentor_admin::operations::access::tokens;
+use stentor_admin::operations::moderation::audit::{self, AuditEntry};
 use stentor_admin::{AuditOutcome, Operation, OperationResult, ResultPage};
 
 use super::{AUDIT, TOKENS, accounts};

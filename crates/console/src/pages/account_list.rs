@@ -1,10 +1,12 @@
 //! The search for accounts, and its results, among which people select.
 
 use askama::Template;
-use stentor_admin::operations::group_list::GroupEntry;
-use stentor_admin::operations::user_list::{self, UserEntry};
-use stentor_admin::operations::user_selection::{self, AccountSelection};
-use stentor_admin::operations::{enabling, group_moves, groups, restrictions, user_batches, user_trash};
+use stentor_admin::operations::people::group_list::GroupEntry;
+use stentor_admin::operations::people::user_list::{self, UserEntry};
+use stentor_admin::operations::people::user_selection::{self, AccountSelection};
+use stentor_admin::operations::people::{
+    enabling, group_moves, groups, restrictions, user_batches, user_trash,
+};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::accounts::{link, state};

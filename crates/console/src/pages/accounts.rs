@@ -1,14 +1,18 @@
 //! The list of accounts, and one account with its sessions, devices, groups and rooms.
 
 use stentor_admin::inputs::{AccountJid, DisableCause};
-use stentor_admin::operations::contacts::{self, AddressEntry};
-use stentor_admin::operations::user_list::{self, DisabledEntry, UserDetails};
-use stentor_admin::operations::user_trash::{self, DeletedAccount};
-use stentor_admin::operations::{
-    administrators, archives, ban, ban_list, devices, enabling, files, group_moves, invitations, memberships,
-    nodes, password_reset, profiles, push, restrictions, sessions, sheet, trace, user_export, user_groups,
-    user_onboarding, users,
+use stentor_admin::operations::access::administrators;
+use stentor_admin::operations::messages::{archives, files};
+use stentor_admin::operations::moderation::trace;
+use stentor_admin::operations::people::contacts::{self, AddressEntry};
+use stentor_admin::operations::people::user_list::{self, DisabledEntry, UserDetails};
+use stentor_admin::operations::people::user_trash::{self, DeletedAccount};
+use stentor_admin::operations::people::{
+    ban, ban_list, devices, enabling, group_moves, invitations, memberships, password_reset, profiles,
+    restrictions, sessions, sheet, user_export, user_groups, user_onboarding, users,
 };
+use stentor_admin::operations::programs::nodes;
+use stentor_admin::operations::server::push;
 use stentor_admin::{Operation, OperationEffect, OperationMetadata, OperationResult};
 
 use super::{ACCOUNTS, GROUPS, SPREADSHEET, account_list, deleted_accounts, rooms};

@@ -1,8 +1,8 @@
 //! The lower part of the first page: the server's active users, and its recent warnings.
 
-use stentor_admin::operations::process::{self, LogWarning};
-use stentor_admin::operations::user_count::{self, AccountCounts};
-use stentor_admin::operations::user_list;
+use stentor_admin::operations::people::user_count::{self, AccountCounts};
+use stentor_admin::operations::people::user_list;
+use stentor_admin::operations::server::process::{self, LogWarning};
 use stentor_admin::{Operation, OperationResult};
 
 use crate::humanize::{capital, number};

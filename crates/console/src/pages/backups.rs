@@ -1,7 +1,7 @@
 //! The backups that the server makes by itself.
 
 use stentor_admin::backups::BackupStatus;
-use stentor_admin::operations::backups::{self, BackupEntry, BackupList, BackupSchedule};
+use stentor_admin::operations::data::backups::{self, BackupEntry, BackupList, BackupSchedule};
 use stentor_admin::{Operation, OperationResult};
 
 use super::BACKUPS;

@@ -1,6 +1,6 @@
 //! The deleted accounts that can still be restored.
 
-use stentor_admin::operations::{user_trash, users};
+use stentor_admin::operations::people::{user_trash, users};
 use stentor_admin::{CursorPage, Operation, OperationResult, PageCursor};
 
 use super::{ACCOUNTS, DELETED_ACCOUNTS, accounts};

@@ -1,8 +1,8 @@
 //! The list of domains, and that of their certificates.
 
-use stentor_admin::operations::certificates::{self, CertificateEntry};
-use stentor_admin::operations::dns;
-use stentor_admin::operations::domains::{self, DomainEntry};
+use stentor_admin::operations::domains::certificates::{self, CertificateEntry};
+use stentor_admin::operations::domains::hosted::{self, DomainEntry};
+use stentor_admin::operations::server::dns;
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{ACCOUNTS, CERTIFICATES, DOMAINS, GROUPS, ROOMS};
@@ -12,7 +12,7 @@ use crate::view::{ConsolePage, PageLink, StatusTone, TableCard, TableCell, addre
 
 pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePage> {
     let after = parse_optional("after", request.parameter("after"))?;
-    let ResultPage { entries, has_more, .. } = request.call(&domains::ListDomains { after }).await?;
+    let ResultPage { entries, has_more, .. } = request.call(&hosted::ListDomains { after }).await?;
     let is_global = request.caller.domain.is_none();
     let mut table = TableCard::new("", &["Domain", "State", "Settings"], "There are no more domains.");
     for DomainEntry { domain, state, step, profile, tenant, .. } in &entries {
@@ -36,11 +36,11 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
             Some(PageLink::new("Groups", address(GROUPS, &values))),
             Some(PageLink::new("Rooms", address(ROOMS, &values))),
             if state == "closed" {
-                change("Open", &domains::ReopenDomain::METADATA)
+                change("Open", &hosted::ReopenDomain::METADATA)
             } else {
-                change("Close", &domains::CloseDomain::METADATA)
+                change("Close", &hosted::CloseDomain::METADATA)
             },
-            change("Delete", &domains::RemoveDomain::METADATA),
+            change("Delete", &hosted::RemoveDomain::METADATA),
         ];
         table.add(cells, actions);
     }
@@ -50,7 +50,7 @@ pub(super) async fn list(request: &ConsoleRequest) -> OperationResult<ConsolePag
     if is_global {
         page.set_actions([
             request.action("Check DNS", &dns::CheckDns::METADATA, &[]),
-            request.action("Add domains", &domains::AddDomain::METADATA, &[]).map(PageLink::main),
+            request.action("Add domains", &hosted::AddDomain::METADATA, &[]).map(PageLink::main),
         ]);
     }
     page.add(table);

@@ -1,7 +1,8 @@
 //! The list of groups, and one group with its members.
 
-use stentor_admin::operations::group_list::{self, GroupDetails, GroupEntry, GroupMember};
-use stentor_admin::operations::{announce, group_batches, groups, invitations};
+use stentor_admin::operations::messages::announce;
+use stentor_admin::operations::people::group_list::{self, GroupDetails, GroupEntry, GroupMember};
+use stentor_admin::operations::people::{group_batches, groups, invitations};
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::joining::invited_table;

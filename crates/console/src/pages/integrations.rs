@@ -1,8 +1,8 @@
 //! The programs that the settings connect with the server: components, webhooks and directories.
 
-use stentor_admin::operations::components::{self, ComponentEntry};
-use stentor_admin::operations::ldap;
-use stentor_admin::operations::webhooks::{self, WebhookList};
+use stentor_admin::operations::people::ldap;
+use stentor_admin::operations::programs::components::{self, ComponentEntry};
+use stentor_admin::operations::programs::webhooks::{self, WebhookList};
 use stentor_admin::{Operation, OperationResult};
 
 use super::{COMPONENTS, LDAP, WEBHOOKS};

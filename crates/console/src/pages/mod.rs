@@ -92,7 +92,12 @@ impl MenuEntry {
 static MENU: &[(&str, &[MenuEntry])] = &[
     (
         "",
-        &[entry(HOME, "Overview", &ops::overview::ShowOverview::METADATA, "M2 10.5h3.5L8 4l4 12 2.5-5.5H18")],
+        &[entry(
+            HOME,
+            "Overview",
+            &ops::server::overview::ShowOverview::METADATA,
+            "M2 10.5h3.5L8 4l4 12 2.5-5.5H18",
+        )],
     ),
     (
         "People",
@@ -100,30 +105,40 @@ static MENU: &[(&str, &[MenuEntry])] = &[
             entry(
                 ACCOUNTS,
                 "Accounts",
-                &ops::user_list::ListUsers::METADATA,
+                &ops::people::user_list::ListUsers::METADATA,
                 "M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17c0-3 2.5-5 6-5s6 2 6 5",
             ),
             entry(
                 GROUPS,
                 "Groups",
-                &ops::group_list::ListGroups::METADATA,
+                &ops::people::group_list::ListGroups::METADATA,
                 "M7.5 4a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5M2 16c0-2.5 2.3-4 5.5-4s5.5 1.5 5.5 4M13 4.2a2.5 2.5 0 0 1 0 4.6M15 12.4c1.8.6 3 1.8 3 3.6",
             ),
-            entry(ROOMS, "Rooms", &ops::room_list::ListRooms::METADATA, "M3 4h14v10H9l-4 3v-3H3z"),
+            entry(ROOMS, "Rooms", &ops::messages::room_list::ListRooms::METADATA, "M3 4h14v10H9l-4 3v-3H3z"),
             entry(
                 INVITATIONS,
                 "Invitations",
-                &ops::invitation_list::ListInvitations::METADATA,
+                &ops::people::invitation_list::ListInvitations::METADATA,
                 "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5",
             ),
             entry(
                 SPREADSHEET,
                 "Spreadsheet",
-                &ops::sheet::ExportSheet::METADATA,
+                &ops::people::sheet::ExportSheet::METADATA,
                 "M3 4h14v12H3zM3 8h14M3 12h14M8 4v12",
             ),
-            entry(REPORTS, "Reports", &ops::reports::ListReports::METADATA, "M5 18V3h11l-2.5 4 2.5 4H5"),
-            entry(SESSIONS, "Sessions", &ops::sessions::ListSessions::METADATA, "M6 2.5h8v15H6zM9.5 15h1"),
+            entry(
+                REPORTS,
+                "Reports",
+                &ops::moderation::reports::ListReports::METADATA,
+                "M5 18V3h11l-2.5 4 2.5 4H5",
+            ),
+            entry(
+                SESSIONS,
+                "Sessions",
+                &ops::people::sessions::ListSessions::METADATA,
+                "M6 2.5h8v15H6zM9.5 15h1",
+            ),
         ],
     ),
     (
@@ -132,38 +147,38 @@ static MENU: &[(&str, &[MenuEntry])] = &[
             entry(
                 DOMAINS,
                 "Domains",
-                &ops::domains::ListDomains::METADATA,
+                &ops::domains::hosted::ListDomains::METADATA,
                 "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M3 10h14M10 3c-4 4-4 10 0 14 4-4 4-10 0-14",
             ),
             entry(
                 CERTIFICATES,
                 "Certificates",
-                &ops::certificates::ListCertificates::METADATA,
+                &ops::domains::certificates::ListCertificates::METADATA,
                 "M5 9h10v8H5zM7 9V6a3 3 0 0 1 6 0v3",
             ),
             entry(
                 SERVERS,
                 "Other servers",
-                &ops::s2s::ListRemoteDomains::METADATA,
+                &ops::domains::s2s::ListRemoteDomains::METADATA,
                 "M3 6.5h13l-3-3M17 13.5H4l3 3",
             )
             .needs(OptionalPart::Federation),
             entry(
                 SPACE,
                 "Space",
-                &ops::space::Files::METADATA,
+                &ops::messages::space::Files::METADATA,
                 "M10 3a7 7 0 1 0 7 7h-7zM13 2.5V7h4.5A5 5 0 0 0 13 2.5",
             ),
             entry(
                 BACKUPS,
                 "Backups",
-                &ops::backups::ListBackups::METADATA,
+                &ops::data::backups::ListBackups::METADATA,
                 "M2.5 4h15v4h-15zM4 8v8.5h12V8M8 11h4",
             ),
             entry(
                 SETTINGS,
                 "Settings",
-                &ops::process::ListSettings::METADATA,
+                &ops::server::process::ListSettings::METADATA,
                 "M3 6h14M3 14h14M7 3.5v5M13 11.5v5",
             ),
         ],
@@ -174,26 +189,31 @@ static MENU: &[(&str, &[MenuEntry])] = &[
             entry(
                 LDAP,
                 "LDAP",
-                &ops::ldap::ShowLdapStatus::METADATA,
+                &ops::people::ldap::ShowLdapStatus::METADATA,
                 "M8 3h4v4H8zM3 13h4v4H3zM13 13h4v4h-4zM10 7v3M5 13v-3h10v3",
             )
             .needs(OptionalPart::Ldap),
             entry(
                 COMPONENTS,
                 "Components",
-                &ops::components::ListComponents::METADATA,
+                &ops::programs::components::ListComponents::METADATA,
                 "M7 2.5V6M13 2.5V6M5 6h10v4a5 5 0 0 1-10 0zM10 15v3",
             )
             .needs(OptionalPart::Components),
             entry(
                 WEBHOOKS,
                 "Webhooks",
-                &ops::webhooks::ListWebhooks::METADATA,
+                &ops::programs::webhooks::ListWebhooks::METADATA,
                 "M11 2.5L4.5 11H10l-1 6.5L15.5 9H10z",
             )
             .needs(OptionalPart::Webhooks),
-            entry(SCRIPTS, "Scripts", &ops::scripts::ListScripts::METADATA, "M7 6l-4 4 4 4M13 6l4 4-4 4")
-                .needs(OptionalPart::Scripts),
+            entry(
+                SCRIPTS,
+                "Scripts",
+                &ops::programs::scripts::ListScripts::METADATA,
+                "M7 6l-4 4 4 4M13 6l4 4-4 4",
+            )
+            .needs(OptionalPart::Scripts),
         ],
     ),
     (
@@ -202,19 +222,19 @@ static MENU: &[(&str, &[MenuEntry])] = &[
             entry(
                 TOKENS,
                 "Tokens and roles",
-                &ops::tokens::ListTokens::METADATA,
+                &ops::access::tokens::ListTokens::METADATA,
                 "M6.5 10a3.5 3.5 0 1 0 0 7 3.5 3.5 0 0 0 0-7M9 11l8-8M14 6l2.5 2.5",
             ),
             entry(
                 AUDIT,
                 "Audit log",
-                &ops::audit::ListAuditEntries::METADATA,
+                &ops::moderation::audit::ListAuditEntries::METADATA,
                 "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2",
             ),
             entry(
                 OPERATIONS_PATH,
                 "All operations",
-                &ops::whoami::ShowCaller::METADATA,
+                &ops::access::whoami::ShowCaller::METADATA,
                 "M4 5l5 5-5 5M11 15h5",
             ),
         ],

@@ -4,10 +4,13 @@
 use actix_web::rt::time::timeout;
 use askama::Template;
 use stentor_admin::monitor::{AlertSubject, is_crash_alert};
-use stentor_admin::operations::overview::{
+use stentor_admin::operations::messages::announce;
+use stentor_admin::operations::moderation::trace;
+use stentor_admin::operations::people::invitations;
+use stentor_admin::operations::server::cluster;
+use stentor_admin::operations::server::overview::{
     self, ClusterMemberOverview, ClusterMemberState, HistoryPoint, ServerOverview,
 };
-use stentor_admin::operations::{announce, cluster, invitations, trace};
 use stentor_admin::{Operation, OperationResult};
 
 use super::{

@@ -1,9 +1,11 @@
 //! The list of reports, and one report with its messages and the possible sanctions.
 
 use stentor_admin::inputs::exact_address;
-use stentor_admin::operations::report_details::{self, ReportDetails};
-use stentor_admin::operations::reports::{self, ReportEntry};
-use stentor_admin::operations::{ban, ban_list, rooms, trace, users};
+use stentor_admin::operations::messages::rooms;
+use stentor_admin::operations::moderation::report_details::{self, ReportDetails};
+use stentor_admin::operations::moderation::reports::{self, ReportEntry};
+use stentor_admin::operations::moderation::trace;
+use stentor_admin::operations::people::{ban, ban_list, users};
 use stentor_admin::{CursorPage, Operation, OperationResult, PageCursor};
 
 use super::{REPORTS, accounts};

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use stentor_admin::inputs::exact_address;
-use stentor_admin::operations::{history, room_defaults, room_list, rooms};
+use stentor_admin::operations::messages::{history, room_defaults, room_list, rooms};
 use stentor_admin::{FieldKind, Operation, OperationEntry, OperationResult, ResultPage};
 
 use super::ROOMS;

@@ -1,7 +1,7 @@
 //! The scripts and their statistics.
 
 use stentor_admin::OperationResult;
-use stentor_admin::operations::scripts::{self, ScriptList};
+use stentor_admin::operations::programs::scripts::{self, ScriptList};
 
 use super::SCRIPTS;
 use crate::humanize::number;

@@ -1,8 +1,8 @@
 //! The connections with other servers, and the state of one.
 
-use stentor_admin::operations::overview;
-use stentor_admin::operations::s2s::{self, PeerEntry};
-use stentor_admin::operations::s2s_blocks::{self, FederationBlocks};
+use stentor_admin::operations::domains::s2s::{self, PeerEntry};
+use stentor_admin::operations::domains::s2s_blocks::{self, FederationBlocks};
+use stentor_admin::operations::server::overview;
 use stentor_admin::{Operation, OperationResult};
 
 use super::SERVERS;

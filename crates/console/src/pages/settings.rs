@@ -1,7 +1,7 @@
 //! The settings in force.
 
 use stentor_admin::OperationResult;
-use stentor_admin::operations::process::{self, SettingEntry};
+use stentor_admin::operations::server::process::{self, SettingEntry};
 
 use super::SETTINGS;
 use crate::request::ConsoleRequest;

@@ -1,6 +1,7 @@
 //! The pages for connected sessions and for storage usage.
 
-use stentor_admin::operations::{announce, sessions, space};
+use stentor_admin::operations::messages::{announce, space};
+use stentor_admin::operations::people::sessions;
 use stentor_admin::{Operation, OperationResult, ResultPage};
 
 use super::{SESSIONS, SPACE, accounts};

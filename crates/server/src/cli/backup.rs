@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput};
-use stentor_admin::operations::backup::{StreamBackup, WriteBackup, write_backup};
-use stentor_admin::operations::store::{CheckStore, StoreCheckReport};
+use stentor_admin::operations::data::backup::{StreamBackup, WriteBackup, write_backup};
+use stentor_admin::operations::data::store::{CheckStore, StoreCheckReport};
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_store::Store;

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliOutput, CliSession};
-use stentor_admin::operations::certificates::{CertificateEntry, RenewCertificate, ShowCertificate};
+use stentor_admin::operations::domains::certificates::{CertificateEntry, RenewCertificate, ShowCertificate};
 use stentor_admin::{AdminContext, ControlErrorKind};
 use stentor_config::Config;
 use stentor_files::text_reader;

@@ -1,7 +1,7 @@
 //! `stentor store check` and `copy-uploads`, and access to the store: through the running server, or directly if none runs.
 
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
-use stentor_admin::operations::store::CheckStore;
+use stentor_admin::operations::data::store::CheckStore;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_config::Config;
 use stentor_http::{CopiedFiles, copy_to_bucket};

@@ -1,6 +1,6 @@
 //! The scripts of the entities, and their metrics.
 
-use stentor_admin::operations::scripts::ScriptEntry;
+use stentor_admin::operations::programs::scripts::ScriptEntry;
 use stentor_config::Config;
 use stentor_entity_core::Hosts;
 use stentor_entity_core::scripts::QUEUE_PREFIX;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stentor_admin::operations::server::UploadStatus;
+use stentor_admin::operations::server::status::UploadStatus;
 use stentor_config::Config;
 use stentor_http::{
     AccessKeyReader, Metric, MetricKind, RemovedAccountLookup, UploadExpiryTime, UploadLocation,

@@ -14,7 +14,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use stentor_admin::cli::{CliOutput, CliSession};
-use stentor_admin::operations::{transfer, user_export};
+use stentor_admin::operations::data::transfer;
+use stentor_admin::operations::people::user_export;
 use stentor_import::{ImportOptions, ImportSource, OwnerImportPlan};
 
 use crate::domains::{PROFILE, assert_succeeds, change_file, stop};

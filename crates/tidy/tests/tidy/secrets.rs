@@ -257,7 +257,7 @@ fn randomness_comes_from_the_system() {
 /// S095: names that clients choose are not kept longer than the objects to which they belong. Data that lives as long
 /// as the process is either created once or listed here.
 const PERMANENT_DATA: &[(&str, &str)] = &[
-    ("crates/admin/src/operations/group_moves.rs", "a lock without data"),
+    ("crates/admin/src/operations/people/group_moves.rs", "a lock without data"),
     ("crates/admin/src/submit.rs", "the idempotency keys of requests, until their answers"),
     ("crates/net/src/keyring.rs", "the hash of one certificate for each thread"),
     ("crates/net/src/session/pump.rs", "a buffer of an arbiter"),

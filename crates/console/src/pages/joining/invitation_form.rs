@@ -4,9 +4,9 @@ use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::inputs::{AccountJid, GroupJid};
 use stentor_admin::names::sort_key;
-use stentor_admin::operations::group_list::{self, GroupEntry};
-use stentor_admin::operations::groups;
-use stentor_admin::operations::invitations::{self, InvitationDetails, InvitePerson};
+use stentor_admin::operations::people::group_list::{self, GroupEntry};
+use stentor_admin::operations::people::groups;
+use stentor_admin::operations::people::invitations::{self, InvitationDetails, InvitePerson};
 use stentor_admin::{AdminRole, CallerIdentity, ControlError, Operation, OperationResult, qr};
 
 use super::{DomainChoice, FormResponse, error_notice, parse_days};

@@ -1,8 +1,9 @@
 //! The list of open invitations, and the invited people on other pages.
 
-use stentor_admin::operations::invitation_list::{self, InvitationEntry};
-use stentor_admin::operations::invited_people::InvitedPerson;
-use stentor_admin::operations::{groups, invitations, welcome};
+use stentor_admin::operations::messages::welcome;
+use stentor_admin::operations::people::invitation_list::{self, InvitationEntry};
+use stentor_admin::operations::people::{groups, invitations};
+use stentor_admin::operations::shared::invited_people::InvitedPerson;
 use stentor_admin::{CursorPage, Operation, OperationResult, PageCursor};
 
 use super::invitation_deletion::LABEL_PARAMETER;

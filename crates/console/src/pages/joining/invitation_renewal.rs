@@ -3,8 +3,8 @@
 use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::OperationResult;
-use stentor_admin::operations::invitations::{self, InvitationDetails, InvitePerson};
-use stentor_admin::operations::sheet;
+use stentor_admin::operations::people::invitations::{self, InvitationDetails, InvitePerson};
+use stentor_admin::operations::people::sheet;
 
 use super::invitation_deletion::LABEL_PARAMETER;
 use super::invitation_form::link_card;

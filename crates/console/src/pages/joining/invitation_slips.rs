@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use actix_web::web;
 use askama::Template;
 use stentor_admin::names::sort_key;
-use stentor_admin::operations::invitation_links::{InvitationLink, ListInvitationLinks};
+use stentor_admin::operations::people::invitation_links::{InvitationLink, ListInvitationLinks};
 use stentor_admin::{ControlError, OperationResult, qr};
 
 use super::DomainChoice;

@@ -12,8 +12,8 @@ mod sheet_form;
 mod sheet_preview;
 
 use actix_web::http::StatusCode;
-use stentor_admin::operations::invitation_list::RevokeInvitation;
-use stentor_admin::operations::{invitation_links, invitations, sheet};
+use stentor_admin::operations::people::invitation_list::RevokeInvitation;
+use stentor_admin::operations::people::{invitation_links, invitations, sheet};
 use stentor_admin::{ControlError, Operation, OperationEntry, OperationResult};
 
 pub(super) use invitation_list::{invitation_list, invited_table};

@@ -3,8 +3,8 @@
 use actix_web::http::StatusCode;
 use askama::Template;
 use stentor_admin::inputs::TextFile;
-use stentor_admin::operations::invitations;
-use stentor_admin::operations::sheet::{self, SheetReport};
+use stentor_admin::operations::people::invitations;
+use stentor_admin::operations::people::sheet::{self, SheetReport};
 use stentor_admin::{Operation, OperationResult};
 
 use super::{DomainChoice, FormResponse, error_notice, parse_days, sheet_preview, slips_link};

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use askama::Template;
-use stentor_admin::operations::sheet::{SheetNewcomer, SheetPerson, SheetReport};
+use stentor_admin::operations::people::sheet::{SheetNewcomer, SheetPerson, SheetReport};
 
 use super::sheet_consequences::{self, ConsequenceCard, RowOrder};
 use super::slips_link;

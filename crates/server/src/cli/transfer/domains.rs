@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliSession};
 use stentor_admin::inputs::DomainInput;
-use stentor_admin::operations::transfer::{
+use stentor_admin::operations::data::transfer::{
     DescribeImportDomain, DomainImportSettings, RecordKeylessAccounts,
 };
 use stentor_entities::DryRun;

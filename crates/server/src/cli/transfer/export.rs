@@ -12,8 +12,9 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliSession, plural};
 use stentor_admin::inputs::{AccountJid, AccountOrDomainJid, DomainInput};
-use stentor_admin::operations::person_export::PersonExport;
-use stentor_admin::operations::{group_list, transfer, transfer_export, user_list, user_trash};
+use stentor_admin::operations::data::person_export::PersonExport;
+use stentor_admin::operations::data::{transfer, transfer_export};
+use stentor_admin::operations::people::{group_list, user_list, user_trash};
 use stentor_import::{ExportTarget, FILES, ImportSpool, write_export, write_personal_export};
 use stentor_transfer::{
     ExportCursor, ExportPage, FileRequest, FileResponse, NOT_EXPORTED, TransferOwner, TransferRecord,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use stentor_admin::ControlErrorKind;
 use stentor_admin::cli::{CliError, CliErrorKind, CliSession};
-use stentor_admin::operations::group_list;
+use stentor_admin::operations::people::group_list;
 
 use super::server::{ProgressTicker, call};
 

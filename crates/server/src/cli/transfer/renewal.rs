@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use stentor_admin::cli::{CliError, CliSession};
-use stentor_admin::operations::transfer;
+use stentor_admin::operations::data::transfer;
 use stentor_entity_core::transfer::alias_of;
 use stentor_import::{ImportHistory, MigrationError, OwnerImportPlan};
 use stentor_transfer::{

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use stentor_admin::cli::{CliError, CliErrorKind, CliOutput, CliSession};
 use stentor_admin::limits::PROGRESS_INTERVAL;
-use stentor_admin::operations::transfer;
+use stentor_admin::operations::data::transfer;
 use stentor_admin::socket::ControlClient;
 use stentor_admin::{ControlErrorKind, Operation};
 use stentor_transfer::{FileRequest, FileResponse};

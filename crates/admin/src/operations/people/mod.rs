@@ -1,0 +1,35 @@
+//! The commands under "People" in the help.
+
+pub mod account_rows;
+pub mod ban;
+pub mod ban_list;
+pub mod bulk;
+pub mod contacts;
+pub mod devices;
+pub mod enabling;
+mod erasure;
+pub mod group_batches;
+pub mod group_list;
+pub mod group_moves;
+pub mod groups;
+pub mod invitation_links;
+pub mod invitation_list;
+pub mod invitations;
+pub mod ldap;
+pub mod memberships;
+pub mod owned_rooms;
+pub mod password_reset;
+pub mod profiles;
+pub mod restrictions;
+pub mod sessions;
+pub mod sheet;
+mod sheet_groups;
+pub mod user_batches;
+pub mod user_count;
+pub mod user_export;
+pub mod user_groups;
+pub mod user_list;
+pub mod user_onboarding;
+pub mod user_selection;
+pub mod user_trash;
+pub mod users;

@@ -1,0 +1,19 @@
+//! What several operations share. It has no operation, and imports none.
+
+pub mod account_batch;
+pub(crate) mod account_lookup;
+pub(crate) mod account_sheet;
+pub mod archive_entries;
+pub(crate) mod authored_messages;
+pub mod consequences;
+pub(crate) mod former_memberships;
+pub(crate) mod group_membership;
+pub(crate) mod group_names;
+pub(crate) mod group_restrictions;
+pub mod invited_groups;
+pub mod invited_people;
+pub(crate) mod member_plan;
+pub mod message_lookup;
+pub mod room_members;
+pub(crate) mod room_owners;
+pub mod room_settings;
