@@ -27,6 +27,21 @@ fn encapsulated_folders_have_only_private_modules() {
     assert_none("a file is visible outside its folder; re-export its items in mod.rs instead", &broken);
 }
 
+#[test]
+fn shared_code_of_operations_imports_no_operation() {
+    let mut broken = Vec::new();
+    for text in rust_files().filter(|text| text.path.starts_with("crates/admin/src/operations/shared/")) {
+        for (number, line) in text.code().production {
+            let leaves_folder = line.contains("super::super::")
+                || line.contains("operations::") && !line.contains("operations::shared");
+            if leaves_folder || line.contains("impl Operation") {
+                broken.push(format!("{}:{number}: {line}", text.path));
+            }
+        }
+    }
+    assert_none("shared code depends on an operation; move what it needs into shared/", &broken);
+}
+
 /// The names of `is_…` and `has_…` functions that take a mutable reference.
 fn mutating_predicates(code: &str) -> Vec<&str> {
     let signatures = code.split("fn ").skip(1).filter_map(|rest| rest.split(['{', ';']).next());
