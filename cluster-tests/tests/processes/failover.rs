@@ -26,7 +26,7 @@ fn clients_reconnect_without_losing_messages() {
     let command = |scenario: &str, arguments: &[&str]| {
         let mut command = process::child_command(&program);
         command.args([scenario, "--domain", DOMAIN, "--clients", &CLIENTS.to_string(), "--ca"]);
-        command.arg(server.ca_file()).args(["--server", &format!("{direct},{}", proxy.address())]);
+        command.arg(server.ca_file()).args(["--connect", &format!("{direct},{}", proxy.address())]);
         command.args(arguments);
         command
     };

@@ -25,7 +25,7 @@ pub(crate) struct CommonArgs {
     /// Host or address, and port, to connect to. For a cluster, give one for each member: repeat the option or
     /// separate them by commas. The clients log in at them in turn, so the two clients of a pair use different
     /// members [default: the domain, port 5222 or 5223]
-    #[arg(long, alias = "server", value_name = "HOST:PORT", value_delimiter = ',')]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     connect: Vec<String>,
     /// TLS from the first byte (port 5223) instead of STARTTLS
     #[arg(long)]
