@@ -84,6 +84,12 @@ impl User {
         if !self.sees_presence(&to) || self.is_on_blocklist(&to) {
             return;
         }
+        self.withdraw_presence_across(contact, effects);
+        self.send_presence_to(contact, true, effects);
+    }
+
+    /// Withdraws the account's presence from a contact who has it, also if a boundary now lies between the two.
+    pub(in crate::user) fn withdraw_presence_across(&self, contact: &BareJid, effects: &mut Effects) {
         for resource in self.resources.iter().filter(|resource| resource.presence.is_some()) {
             self.send_across(
                 bare_presence(PresenceType::Unavailable, resource.jid.to_jid()),
@@ -91,7 +97,6 @@ impl User {
                 effects,
             );
         }
-        self.send_presence_to(contact, true, effects);
     }
 
     fn request_presence_again(&mut self, contact: &BareJid, effects: &mut Effects) {

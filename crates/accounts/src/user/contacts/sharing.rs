@@ -135,7 +135,11 @@ impl User {
         }
         self.replace_item(now, item, effects);
         if was_shared && !is_shared && !state.is_from() {
-            self.send_presence_to(contact, false, effects);
+            if self.is_restricted() && !self.is_on_blocklist(&contact.to_jid()) {
+                self.withdraw_presence_across(contact, effects);
+            } else {
+                self.send_presence_to(contact, false, effects);
+            }
         }
         if is_shared && !was_shared && !(state.is_from() && state.is_to()) {
             self.introduce(now, contact, effects);

@@ -82,6 +82,20 @@ fn own_contacts_go_offline_with_the_restriction_and_return_after_it() {
 }
 
 #[test]
+fn members_of_a_deleted_restricted_group_see_each_other_go_offline() {
+    let mut scenario = Scenario::online(&[ANNA, BERT]);
+    sets(&mut scenario, "pupils", false, &[ANNA, BERT]);
+    restricts(&mut scenario, "pupils", true);
+    scenario.clear();
+    edits(&mut scenario, "pupils", GroupEdit::Delete);
+    for (client, contact) in [(ANNA, BERT), (BERT, ANNA)] {
+        let received = scenario.take(client);
+        let is_withdrawal = |stanza: &&String| stanza.contains("unavailable") && stanza.contains(contact);
+        assert_eq!(received.iter().filter(is_withdrawal).count(), 1, "{received:?}");
+    }
+}
+
+#[test]
 fn restricted_person_gets_the_notice_of_a_joined_room_unless_they_block_it() {
     for (blocked, expected) in [("other@rooms.a.example", 1), (ROOM, 0)] {
         let mut scenario = Scenario::online(&[ANNA, BERT]);
