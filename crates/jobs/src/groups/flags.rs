@@ -22,7 +22,10 @@ impl JobContext {
         }
         self.check_level_for_flags(group, flags).await?;
         if flags.has_everybody == Some(true) {
-            self.check_not_restricted(group).await?;
+            // For a new group, the error is that it exists.
+            if !matches!(edit, GroupEdit::Put { is_new: true, .. }) {
+                self.check_not_restricted(group).await?;
+            }
             // Too many accounts are refused before anything is changed.
             self.everybody(group).await?;
         }
