@@ -129,6 +129,9 @@ pub(super) fn check(config: &mut Config, root: &ConfigTable, reader: &mut Config
         config.backups.default_folder = None;
         return;
     }
+    if config.cluster.is_some() && chosen.is_none() {
+        return;
+    }
     if config.cluster.is_some() {
         warn(
             "has no effect in a cluster, so no backups are made. Use the tools of the database, or run \

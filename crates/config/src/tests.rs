@@ -326,7 +326,7 @@ fn invalid_or_duplicate_host_is_refused() {
 
 #[test]
 fn syntax_error_is_reported_alone_with_its_line() {
-    let found = parse("[log]\nfilter = \nformat = 1\n[limits\ndepth_max = 1\n", &[]).expect_err("mistakes");
+    let found = parse("[log]\nfilter = \nformat = 1\n[limits]\ndepth_max = 1\n", &[]).expect_err("mistakes");
     assert!(found.starts_with("/etc/s.toml:2:") && found.lines().count() == 1, "{found}");
 }
 
@@ -462,6 +462,7 @@ fn reload_reports_settings_that_need_a_restart() {
         [
             "limits.depth_max: 64 -> 20",
             "host.example.org.certificate: /etc/a.crt -> /etc/b.crt",
+            "host.example.org.upload.keep_days: 36500 -> 30",
             "host.example.net: not served -> served"
         ]
     );
