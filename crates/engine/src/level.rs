@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// A release empties this enum. The compiler then finds each place that still waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FormatChange {
-    /// An account keeps its restriction when it loses its last restricted group, until somebody lifts it.
+    /// Each member keeps the restriction of an account that loses its last restricted group, and can lift it.
     KeptRestrictions,
     /// An account knows which of its groups have everybody, and those leave out restricted accounts.
     AutomaticMemberships,

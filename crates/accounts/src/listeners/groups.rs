@@ -6,7 +6,7 @@ use crate::user::{
     IqRequest, IqTarget, RequestOrigin, and_then, exclusive, query_then, respond_with,
 };
 use serde::{Deserialize, Serialize};
-use stentor_engine::{FormatChange, InjectedBugs, QueryResult, StoredRecord};
+use stentor_engine::{InjectedBugs, QueryResult, StoredRecord};
 use stentor_entity_core::account_model::collection::STATE;
 use stentor_entity_core::account_model::profile::{contact_name, contact_name_queries};
 use stentor_entity_core::account_model::{GroupMemberships, RestrictionScope};
@@ -105,9 +105,8 @@ impl AccountListener for AccountGroups {
         if !matches!(record, TransferRecord::Restricted) {
             return None;
         }
-        let allowed =
-            account.hosts().level.require(FormatChange::KeptRestrictions, "a restriction without a group");
-        Some(allowed.map(|()| account.keep_restriction(true)).map_err(|error| error.to_string()))
+        account.keep_restriction(true);
+        Some(Ok(()))
     }
 
     /// An update runs exclusively, since it changes bookmarks.

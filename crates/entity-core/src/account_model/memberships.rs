@@ -14,7 +14,7 @@ use stentor_engine::{FormatChange, FormatLevel, QueryResult};
 pub struct GroupMemberships {
     /// By the ids of the groups.
     groups: BTreeMap<String, GroupMembership>,
-    /// True if the account has lost its last restricted group, and nobody has lifted the restriction. From format level 8.
+    /// True if the account has lost its last restricted group, and nobody has lifted the restriction. 0.5.0 ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     keeps_restriction: bool,
 }
@@ -117,7 +117,9 @@ impl GroupMemberships {
             self.keeps_restriction = false;
         }
         let is_lost = given == RestrictionScope::None && !update.is_restriction_lifted;
-        if is_lost && self.scope() < scope_before && level.allows(FormatChange::KeptRestrictions) {
+        // Below that level no update says that a restriction was lifted, so only a removal is a certain loss.
+        let is_certain = update.membership.is_none() || level.allows(FormatChange::EndedGroupFlags);
+        if is_lost && is_certain && self.scope() < scope_before {
             self.keeps_restriction = true;
         }
         before

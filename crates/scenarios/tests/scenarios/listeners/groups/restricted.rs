@@ -82,6 +82,18 @@ fn own_contacts_go_offline_with_the_restriction_and_return_after_it() {
 }
 
 #[test]
+fn removal_keeps_a_restriction_also_before_the_upgrade_is_finished() {
+    let mut scenario = Scenario::online(&[ANNA, BERT, CARL]);
+    scenario.hosts_mut().level = stentor_engine::FormatLevel::PREVIOUS;
+    scenario.reconfigures();
+    sets(&mut scenario, "pupils", false, &[ANNA, BERT]);
+    restricts(&mut scenario, "pupils", true);
+    edits(&mut scenario, "pupils", GroupEdit::Remove(vec!["anna".to_owned()]));
+    restricts(&mut scenario, "pupils", false);
+    assert!(!reaches(&mut scenario, CARL, ANNA) && reaches(&mut scenario, CARL, BERT));
+}
+
+#[test]
 fn members_of_a_deleted_restricted_group_see_each_other_go_offline() {
     let mut scenario = Scenario::online(&[ANNA, BERT]);
     sets(&mut scenario, "pupils", false, &[ANNA, BERT]);
