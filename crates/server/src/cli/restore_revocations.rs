@@ -30,14 +30,19 @@ pub(super) fn keep(
         plan.write_to(&store, &origin).await.map(|()| plan)
     });
     store.close();
-    // Opening the store creates new files.
-    chown_like(&config.store.path, &config.data)?;
+    if config.store.embedded().is_some() {
+        // Opening the store creates new files.
+        chown_like(&config.store.path, &config.data)?;
+    }
     let plan = written.map_err(|error| unavailable(&error))?;
     for problem in &plan.warnings {
         output.print_warning(&format!("some revocations may not be kept: {problem}"), None);
     }
-    plan.save_entries(&mut journal).map_err(|error| CliError::for_file(&journal.path(), &error))?;
-    chown_like(&journal.path(), &config.data)?;
+    // The entries may be from a copy. Without a data folder, nobody has said which user is to own one.
+    if config.data.is_dir() {
+        plan.save_entries(&mut journal).map_err(|error| CliError::for_file(&journal.path(), &error))?;
+        chown_like(&journal.path(), &config.data)?;
+    }
     Ok(plan.kept())
 }
 
