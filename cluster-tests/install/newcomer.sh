@@ -132,7 +132,6 @@ bash -ex -c "$(fenced sh web.md "List and remove devices (FAST tokens)" | grep -
 # restore HEADING BACKUP: follows a recipe of backup.md with this backup.
 restore() {
     bash -ex -c "$(fenced console backup.md "$1" | sed "s|^ *\$ ||; /stentor restore/s|/var/backups/stentor/.*|$2|")"
-    rm -f /var/backups/stentor/today
 }
 
 step "A backup, and back to it"

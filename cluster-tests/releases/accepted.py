@@ -9,7 +9,12 @@ from collections.abc import Iterator
 from changelog import is_announced
 
 # Results that were wrong. The reason names the rule that they broke.
-CORRECTED_RESULTS: list[tuple[str, str]] = []
+CORRECTED_RESULTS: list[tuple[str, str]] = [
+    (r'^warnings > name beside a first name: was "Ann Lee", is "Annie Ann Lee"$',
+     "A row means the same whatever the other rows are, and no first name is dropped."),
+    (r'^(alerts|cluster) > alert (backup|component|group|member|queue) > API \w+ > subject: was "other", is "\2"$',
+     "A warning has its true subject."),
+]
 # Results of a changed default. The reason quotes its line under "Action needed" in the changelog.
 CHANGED_DEFAULTS: list[tuple[str, str]] = [
     (r"^(commands|manual with --json|backend(, declared)?) > (\S+: )?status > (output|body) > backups: was null, is \{|"
@@ -30,7 +35,10 @@ CHANGED_DEFAULTS: list[tuple[str, str]] = [
      "If restricted accounts should share a group with everybody"),
 ]
 # The differences between the OpenAPI files.
-DESCRIPTIONS: list[tuple[str, str]] = []
+DESCRIPTIONS: list[tuple[str, str]] = [
+    (r"removed the enum constraint from the `\S*(/subject|members/items/state|UnsubscribedReason\])` response property",
+     "These lists can grow, so they are strings with known values."),
+]
 PATTERNS = [pattern for pattern, _ in CORRECTED_RESULTS + CHANGED_DEFAULTS]
 
 

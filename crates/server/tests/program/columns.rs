@@ -19,7 +19,7 @@ fn list_shows_which_accounts_are_disabled() {
     for jid in ["a@example.org", "b@example.org"] {
         printed(folder, &["user", "create", jid, "--password", "secret"]);
     }
-    printed(folder, &["user", "disable", "b@example.org"]);
+    printed(folder, &["user", "disable", "b@example.org", "--cause", "left"]);
     let expected = "ACCOUNT        SESSIONS  STATE     LAST SEEN\n\
                     a@example.org  0         enabled   -\n\
                     b@example.org  0         disabled  -\n";

@@ -62,7 +62,7 @@ fn class_is_created_found_restricted_and_addressed_by_its_name() {
     let disabled =
         || console.get(&login, &format!("groups?show={CLASS}")).body.matches(">Disabled: has left<").count();
     assert_eq!(disabled(), 0);
-    console.server.run_json(&["user", "disable", "bert@example.org"]);
+    console.server.run_json(&["user", "disable", "bert@example.org", "--cause", "left"]);
     assert_eq!(disabled(), 1);
     console.stop(&[]);
 }

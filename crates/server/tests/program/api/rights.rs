@@ -297,9 +297,9 @@ fn moderator_cannot_hand_an_account_over() {
     }
     let moderator = api.token("--role moderate");
     let ann = json!({ "jid": "ann@example.net" });
-    for operation in ["user.enable", "user.unban"] {
-        assert_eq!(api.call_with_token(&moderator, operation, &ann).0, 403);
-    }
+    assert_eq!(api.call_with_token(&moderator, "user.enable", &ann).0, 403);
+    api.call_with_token(&moderator, "user.unban", &ann);
+    assert!(providers::plain(&api.server, "ann@example.net", PASSWORD).1.contains("account-disabled"));
     api.call("user.enable", ann);
     api.stop();
 }
