@@ -28,6 +28,7 @@ mod pictures;
 mod providers;
 mod proxies;
 mod releases;
+mod revocations;
 mod rfc_6121;
 mod rooms;
 mod rotation;
