@@ -61,7 +61,8 @@ RESTRICTING, EVERYBODY = r'"restricted": true', r'"everybody": true'
 LEAVING = r"(group\.(remove|delete|move|move-all)|user\.set-groups|sheet\.import)"
 # The first signs of an account that is still restricted.
 STILL_RESTRICTED = [r': further \{.*("condition": "|xmpp-stanzas\})forbidden"',
-                    r"user\.export > .*data: further .*restrict"]
+                    r"user\.export > .*data: further .*restrict",
+                    r'(: missing \{"<": "message", "@from|chat\.list > .*: missing .*"from)": "\w+@rooms\.']
 # Before the upgrade is finished, the status is 409.
 REFUSED = r"result > (status: was 200, is (409|422)|exit code: was 0, is 1)$"
 
@@ -76,10 +77,13 @@ CORRECTIONS = [
                lines=[r' > disabled > cause: was "left", is "suspended"$', EXPORTED_CAUSE]),
     Correction("disable-many means leaving", CHANGELOG.name, "`disable-many` to mean that they have left",
                after=[r'"user\.disable-many", "fields": \{(?![^}]*"cause")[^}]*"reason"'],
-               lines=[r' > disabled > cause: was "suspended", is "left"$', EXPORTED_CAUSE]),
+               lines=[r' > disabled > cause: was "suspended", is "left"$', EXPORTED_CAUSE,
+                      r" > user\.enable-many > result > \w+ > warnings: missing "]),
     Correction("an export names each cause", CHANGELOG.name, "Accounts that an import finds disabled are suspended",
                after=[DISABLING],
                lines=[r'user\.export > .* > #: was ("\{\\"disabled.*)\}\}", is \1,\\"cause\\":\\"\w+\\"\}\}"$']),
+    Correction("a member has its true cause", CHANGELOG.name, "can be `left` or `suspended` instead of `banned`",
+               after=[DISABLING], lines=[r' > reason: was "banned", is "(left|suspended)"$']),
     Correction("each cause has its reason", CHANGELOG.name, "Each cause keeps its own reason",
                after=[DISABLING, DISABLING], lines=[r" > disabled > reason: was ", EXPORTED_CAUSE]),
     *(Correction("a step lifts only its own cause", CHANGELOG.name, "If a program lifts bans or suspensions",
@@ -88,6 +92,10 @@ CORRECTIONS = [
     Correction("a restriction stays", CHANGELOG.name, "If leaving the last restricted group should free a person",
                after=[RESTRICTING, f'"{LEAVING}"'], diverges=True,
                lines=[*STILL_RESTRICTED, rf" > ({LEAVING}|room\.subscribe) > {REFUSED}"]),
+    Correction("a restricted person goes offline for a former contact", "RFC 6121",
+               """MUST send a presence stanza of type "unavailable" from all of the contact's online resources""",
+               after=[RESTRICTING, f'"{LEAVING}"'],
+               lines=[rf' > {LEAVING} > \S+: further \{{"<": "presence", .*"@type": "unavailable"\}}$']),
     # The release has warned of each such combination.
     *(Correction("everybody leaves restricted accounts out", CHANGELOG.name,
                  "If restricted accounts should share a group with everybody", after=list(after), diverges=True,
