@@ -244,7 +244,7 @@ async function leaveForATerm() {
 
 // Their class has moved up meanwhile. Dora comes back by a spreadsheet, and Ben by the list of accounts.
 async function returnAfterTheTerm() {
-  await importAgain(`Name\n${DORA.name}\n`, "Enable disabled people", "Enabled1");
+  await importAgain(`Name\n${DORA.name}\n`, "Enable leavers", "Enabled1");
   await press(admin, "Accounts");
   await Promise.all([admin.waitForNavigation(), choose("[aria-label=State]", "Only disabled")]);
   await tick(admin, "Select all that match");
