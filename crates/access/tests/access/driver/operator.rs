@@ -78,13 +78,15 @@ impl Driver {
         let name = "Restricted".to_owned();
         let put =
             GroupEdit::Put { name, has_room: false, members, is_new: false, imported: None, entry: None };
-        let edit = GroupEdit::WithFlags(
-            GroupFlags { is_restricted: Some(is_on), ..GroupFlags::default() },
-            Box::new(put),
-        );
-        let id = format!("{class:?}-{}", person.name()).to_lowercase();
-        let change = GroupChange { id, is_directory: false, created: None, edit };
-        self.command(groups::key(&bare(person.jid())), change.command());
+        // The operations lift a restriction and remove a member in two steps.
+        let lifting = (!is_on).then_some(GroupEdit::Configure { name: None, has_room: None });
+        for edit in lifting.into_iter().chain([put]) {
+            let flags = GroupFlags { is_restricted: Some(is_on), ..GroupFlags::default() };
+            let edit = GroupEdit::WithFlags(flags, Box::new(edit));
+            let id = format!("{class:?}-{}", person.name()).to_lowercase();
+            let change = GroupChange { id, is_directory: false, created: None, edit };
+            self.command(groups::key(&bare(person.jid())), change.command());
+        }
     }
 
     /// True if the account itself knows of a group that restricts it.
