@@ -288,7 +288,7 @@ async def look(server, url):
             for affiliation in ["owner", "admin", "member", "outcast"]:
                 people = await juliet.ask("get", f"<query xmlns='{MUC}#admin'><item affiliation='{affiliation}'/>"
                                                  "</query>", room)
-                seen[f"{affiliation} of {room}"] = [item.get("jid") for item in people[0]]
+                seen[f"{affiliation} of {room}"] = sorted(item.get("jid") for item in people[0])
         seen["banned"] = (await tybalt.enter(HALL, "Cat"))["error"]["condition"]
         seen["not a member"] = (await stranger.enter(TOMB, "Nobody", "poison"))["error"]["condition"]
         seen["wrong password"] = (await romeo.enter(TOMB, "Masked", "wine"))["error"]["condition"]
