@@ -211,7 +211,15 @@ fn random_step(random: &mut Generator) -> Step {
     let group = GROUPS[random.below(GROUPS.len())];
     let person = PEOPLE[random.below(PEOPLE.len())];
     match random.below(16) {
-        0..4 => Step::Put(group, PEOPLE.into_iter().filter(|_| random.chance(40)).collect()),
+        0..4 => {
+            let mut members = BTreeSet::new();
+            for person in PEOPLE {
+                if random.chance(40) {
+                    members.insert(person);
+                }
+            }
+            Step::Put(group, members)
+        }
         4 => Step::Delete(group),
         5..7 => Step::Add(group, person),
         7..9 => Step::Remove(group, person),

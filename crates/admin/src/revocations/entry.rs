@@ -12,7 +12,7 @@ use crate::administrators::RoleGrant;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub(crate) enum Revocation {
-    /// What decides an account's access, after a change of any part.
+    /// An account's password, generation, disablings and role, after one of them has changed.
     Access {
         account: String,
         created: u64,
@@ -38,7 +38,7 @@ pub(crate) enum Revocation {
 }
 
 impl Revocation {
-    /// What it is about. A later entry with the same subject replaces it.
+    /// The key for compaction: a later entry with the same key replaces this one.
     fn subject(&self) -> String {
         match self {
             Self::Access { account, created, .. } => format!("access {account} {created}"),

@@ -56,7 +56,7 @@ impl RevocationJournal {
         HEXLOWER.encode(&self.secret.derive(&format!("revocations\0{text}")))
     }
 
-    /// What stands for the address of a local person, who may be erased later. It can be recognised, but not read.
+    /// The keyed digest that replaces a local person's address, so that no erased address stays in plain text.
     pub(super) fn pseudonym(&self, person: &BareJid) -> String {
         format!("{PSEUDONYM_PREFIX}{:.32}@{}", self.digest(person.as_str()), person.domain())
     }

@@ -146,7 +146,7 @@ impl fmt::Display for ReplayStep {
     }
 }
 
-/// What a store that has gone back lacks of the journal.
+/// The steps that repeat the journal's newer revocations in a restored store.
 pub struct RestorePlan {
     pub(super) steps: Vec<ReplayStep>,
     pub(super) entries: Vec<RevocationEntry>,

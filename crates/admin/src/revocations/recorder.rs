@@ -68,7 +68,7 @@ impl RevocationRecorder {
         self.push(PendingChange::Ready(Box::new(RevocationEntry { v: VERSION, id: 0, until, revocation })));
     }
 
-    /// Records what decides an account's access.
+    /// Records an account's current password, generation, disablings and role.
     pub(crate) fn record_access(&self, account: BareJid) {
         self.push(PendingChange::Access(account));
     }
@@ -123,7 +123,7 @@ impl AdminContext {
         }
     }
 
-    /// What stands for an address in an entry.
+    /// The name of a person in an entry: a pseudonym for a local account, and otherwise the address.
     pub(crate) fn recorded_name(&self, person: &BareJid) -> String {
         if person.local().is_some() && self.hosts().get(person.domain()).is_some() {
             self.revocations.journal.pseudonym(person)
@@ -149,7 +149,7 @@ impl AdminContext {
             let appended = self.append_waiting().await;
             let round = appended.and(self.copy_log(&mut journal, &mut copied).await);
             recorder.finished.send_replace(requested);
-            if let (Err(error), false) = (&round, has_failed) {
+            if !has_failed && let Err(error) = &round {
                 tracing::warn!(%error, "could not record a revocation for a later restore; retrying");
             }
             has_failed = round.is_err();

@@ -114,11 +114,12 @@ impl AdminContext {
         loop {
             match self.try_to_replay().await {
                 Ok(copied) => return copied,
-                Err(error) if std::mem::take(&mut is_first) => tracing::warn!(
+                Err(error) if is_first => tracing::warn!(
                     %error, "could not check for revocations that a restore has undone; the ports open once that works"
                 ),
                 Err(_) => {}
             }
+            is_first = false;
             sleep(REPLAY_RETRY_DELAY).await;
         }
     }

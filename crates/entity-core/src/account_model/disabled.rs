@@ -9,7 +9,7 @@ use std::fmt;
 /// The key of the record, in the collection `state`. An account without it is enabled.
 pub const DISABLED: &str = "disabled";
 
-/// What a person is told about an account that is deleted, and can still be restored.
+/// The reason that is shown for a deleted account that can still be restored.
 pub const DELETED_REASON: &str = "the account was deleted";
 
 /// When and why the account was disabled. Its causes and its deletion are independent: each is lifted by itself.

@@ -248,7 +248,7 @@ enum SequenceStep {
     Restore(prop::sample::Index),
 }
 
-/// What keeps a person out.
+/// The expected state of an account: its causes of disabling, and its deletion.
 #[derive(Clone, Default)]
 struct ModelPerson {
     causes: BTreeSet<&'static str>,

@@ -24,7 +24,7 @@ use crate::{
 
 /// Lift the restriction of accounts
 ///
-/// Whoever leaves their last restricted group stays restricted until you do this. An account that is still in a
+/// An account stays restricted after it leaves its last restricted group. An account that is still in a
 /// restricted group is skipped.
 #[derive(Debug, Args, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -1,4 +1,4 @@
-//! What several operations share. It has no operation, and imports none.
+//! The code that several operations share. It defines no operation, and imports none.
 
 pub mod account_batch;
 pub(crate) mod account_lookup;

@@ -80,12 +80,14 @@ fn buttons(
     label: &str,
     renewable: Option<&String>,
 ) -> [Option<PageLink>; 2] {
-    let renew =
-        renewable.filter(|_| request.may_call(&groups::AddGroupMembers::METADATA)).and_then(|address| {
-            let (name, host) = address.split_once('@')?;
-            let values = [("host", host), ("name", name), (RENEW_FIELD, "true"), (LABEL_PARAMETER, label)];
-            request.action("Renew", &invitations::InvitePerson::METADATA, &values)
-        });
+    let renew = renewable.and_then(|address| {
+        if !request.may_call(&groups::AddGroupMembers::METADATA) {
+            return None;
+        }
+        let (name, host) = address.split_once('@')?;
+        let values = [("host", host), ("name", name), (RENEW_FIELD, "true"), (LABEL_PARAMETER, label)];
+        request.action("Renew", &invitations::InvitePerson::METADATA, &values)
+    });
     [
         renew,
         request.action(
